@@ -41,6 +41,13 @@ groups:
         annotations:
           summary: The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}
           runbook_url: docs/guides/runbook.md#seedlogclockoffset
+      - alert: SeedlogTaskPanicked
+        # `increase` would miss a panic before the first scrape.
+        expr: seedlog_task_panics_total > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A task of {{ $labels.instance }} has panicked
+          runbook_url: docs/guides/runbook.md#seedlogtaskpanicked
 
       - alert: SeedlogDiskFull
         # The largest request needs 8 MiB. The node refuses it when the reserve would not be left.

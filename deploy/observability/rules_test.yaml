@@ -31,6 +31,7 @@ tests:
       - { series: 'seedlog_live_repairs_abandoned_total{instance="a"}', values: 0x120 }
       - { series: 'seedlog_tail_lost{instance="a"}', values: 0x60 1x3 0x60 }
       - { series: 'seedlog_silently_lost_entries_total{instance="a"}', values: 0x120 }
+      - { series: 'seedlog_task_panics_total{instance="a"}', values: 0x120 }
       - { series: 'seedlog_rejected_policies_total{instance="a"}', values: 0x120 }
       - { series: 'seedlog_rejected_certificates_total{instance="a"}', values: 0x120 }
       # One group keeps up with a busy topic, and one catches up.
@@ -158,6 +159,18 @@ tests:
         eval_time: 10m
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogTailLost", instance="a"}' }
+
+  - name: a task has panicked before the first scrape, and the node is restarted two hours later
+    interval: 1m
+    input_series: [{ series: 'seedlog_task_panics_total{instance="a"}', values: 1x120 0x5 }]
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2h
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogTaskPanicked", instance="a"}' }
+      - expr: *firing
+        eval_time: 125m
+        exp_samples: []
 
   - name: a disk has lost entries without an error
     interval: 1m

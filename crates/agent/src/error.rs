@@ -35,6 +35,9 @@ pub enum StartError {
          (the default is the host name). To replace that node, stop it first"
     )]
     NameTaken { name: String, gossip_addr: SocketAddr },
+    /// Gossip or a listener has failed while the node waited for a cluster.
+    #[error(transparent)]
+    Stopped(seedlog_raft::StopReason),
     #[error(transparent)]
     Gossip(#[from] seedlog_gossip::StartError),
     #[error(transparent)]

@@ -2,10 +2,11 @@
 
 use seedlog_gossip::{BadKeys, Keys};
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::watch;
 use seedlog_runtime::watched_files::{UnreadableFile, WatchedFiles};
+use seedlog_runtime::{supervisor, watch};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tokio::sync::Mutex;
 
 /// Why the key file cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,21 +23,27 @@ pub enum BadKeyFile {
 /// # Errors
 /// If the file cannot be read, or a line is not a valid key.
 pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<watch::Receiver<Keys>, BadKeyFile> {
-    let (mut file, contents) = WatchedFiles::open(disk, vec![path.clone()]).await?;
+    let (file, contents) = WatchedFiles::open(disk, vec![path.clone()]).await?;
     let (sender, keys) = watch::channel(parse(&path, &contents)?);
 
-    drop(seedlog_runtime::spawn(async move {
-        loop {
-            let contents = file.changed().await.map_err(BadKeyFile::from);
-            let keys = contents.and_then(|contents| parse(&path, &contents));
-            file.note_rejection(keys.as_ref().err());
-            match keys {
-                Ok(keys) => sender.send(keys),
-                Err(error) => tracing::error!(%error, "the new gossip keys are not used; the old ones stay in use"),
-            }
-        }
-    }));
+    let file = Arc::new(Mutex::new(file));
+    supervisor::spawn_restarting("gossip key reload", move || {
+        reload_on_change(file.clone(), path.clone(), sender.clone())
+    });
     Ok(keys)
+}
+
+async fn reload_on_change(file: Arc<Mutex<WatchedFiles>>, path: PathBuf, sender: watch::Sender<Keys>) {
+    let mut file = file.lock().await;
+    loop {
+        let contents = file.changed().await.map_err(BadKeyFile::from);
+        let keys = contents.and_then(|contents| parse(&path, &contents));
+        file.note_rejection(keys.as_ref().err());
+        match keys {
+            Ok(keys) => sender.send(keys),
+            Err(error) => tracing::error!(%error, "the new gossip keys are not used; the old ones stay in use"),
+        }
+    }
 }
 
 fn parse(path: &Path, contents: &[Vec<u8>]) -> Result<Keys, BadKeyFile> {

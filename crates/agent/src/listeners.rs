@@ -2,6 +2,7 @@
 
 use crate::config::Config;
 use crate::error::StartError;
+use seedlog_raft::NodeStopSignal;
 use seedlog_runtime::rpc::Listener;
 use seedlog_runtime::{JoinHandle, clock};
 use seedlog_server::{Endpoints, StopSignal};
@@ -58,8 +59,8 @@ impl BoundListeners {
         }
     }
 
-    /// Serves `endpoints` until [`Listeners::closing`] is set.
-    pub fn serve(self, endpoints: &Endpoints) -> Listeners {
+    /// Serves `endpoints` until [`Listeners::closing`] is set. The panic of a listener raises `node_stop`.
+    pub fn serve(self, endpoints: &Endpoints, node_stop: &NodeStopSignal) -> Listeners {
         let closing = StopSignal::default();
         let rpc_addr = self.rpc.local_addr();
         let services = endpoints.services();
@@ -68,7 +69,7 @@ impl BoundListeners {
         #[cfg(feature = "http")]
         let rpc = if self.has_tls { rpc.with_http(seedlog_server::http::on_tls_port(endpoints.stage())) } else { rpc };
 
-        let rpc_task = seedlog_runtime::spawn(async move {
+        let rpc_task = node_stop.spawn_essential("gRPC listener", async move {
             if let Err(error) = rpc.serve_current(services, Box::pin(async move { stop.wait().await })).await {
                 tracing::error!(%error, "the gRPC server has stopped");
             }
@@ -78,7 +79,8 @@ impl BoundListeners {
         let (tasks, http_addr) = match self.http {
             Some(http) => {
                 let addr = http.local_addr();
-                let http_task = seedlog_runtime::spawn(http.serve(endpoints.stage(), closing.clone()));
+                let http_task =
+                    node_stop.spawn_essential("HTTP listener", http.serve(endpoints.stage(), closing.clone()));
                 (vec![rpc_task, http_task], Some(addr))
             }
             None => (vec![rpc_task], None),

@@ -16,10 +16,10 @@ use futures_util::future::BoxFuture;
 use seedlog_broker::Broker;
 use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, Identity, OpenError};
-use seedlog_raft::{Node, NodeConfig, StartContext, StartupRepairStatus};
+use seedlog_raft::{Node, NodeConfig, NodeStopSignal, StartContext, StartupRepairStatus};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
-use seedlog_runtime::{Mutex, blocking, clock, select, spawn, watch};
+use seedlog_runtime::{Mutex, blocking, clock, select, supervisor, watch};
 use seedlog_server::{Endpoints, GossipView, Service, StopSignal};
 use seedlog_state::FeatureLevel;
 use std::convert::Infallible;
@@ -36,6 +36,13 @@ pub struct RunningNode {
     pub broker: Broker,
     pub gossip: Option<Gossip>,
     pub data_dir: Arc<Mutex<DataDir>>,
+}
+
+struct StopSignals {
+    /// Tells the services that a shutdown has begun.
+    services: StopSignal,
+    /// Exists before the node, because gossip and the listeners stop the node if they fail.
+    node: NodeStopSignal,
 }
 
 /// The cluster that a new node will belong to.
@@ -79,9 +86,10 @@ async fn bind_and_start(
     let advertised = bound.advertised_rpc_addr(&config);
     let stopping = StopSignal::default();
     let endpoints = Endpoints::new(&advertised, "it is opening its data directory", config.acl.clone());
-    let listeners = bound.serve(&endpoints);
+    let signals = StopSignals { services: stopping.clone(), node: NodeStopSignal::default() };
+    let listeners = bound.serve(&endpoints, &signals.node);
 
-    let starting = start_node(&config, disk, data_dir, socket, &advertised, endpoints, stopping.clone());
+    let starting = start_node(&config, disk, data_dir, socket, &advertised, endpoints, signals);
     let result = select! {
         result = starting => Some(result),
         () = stop => None,
@@ -110,14 +118,14 @@ async fn start_node(
     gossip_socket: Option<Socket>,
     advertised: &str,
     endpoints: Endpoints,
-    stopping: StopSignal,
+    signals: StopSignals,
 ) -> Result<RunningNode, StartError> {
     let mut data_dir = match existing_dir {
         Some(data_dir) => data_dir,
         None => open_data_dir(config, disk.clone()).await?,
     };
     let gossip = match gossip_socket {
-        Some(socket) => Some(start_gossip(config, &data_dir, socket, advertised)?),
+        Some(socket) => Some(start_gossip(config, &data_dir, socket, advertised, signals.node.clone())?),
         None => None,
     };
 
@@ -126,7 +134,10 @@ async fn start_node(
         // If the first start was interrupted after it had generated the cluster id, this one completes the bootstrap.
         config.may_bootstrap() && !data_dir.has_joined()
     } else {
-        let cluster = choose_cluster(config, gossip.as_ref(), &endpoints).await?;
+        let cluster = select! {
+            reason = signals.node.stopped() => return Err(StartError::Stopped(reason)),
+            cluster = choose_cluster(config, gossip.as_ref(), &endpoints) => cluster?,
+        };
         data_dir = update_data_dir(data_dir, move |dir| dir.set_cluster(cluster.id, cluster.exists)).await?;
         if let Some(gossip) = &gossip {
             gossip.set_cluster_id(cluster.id);
@@ -139,7 +150,7 @@ async fn start_node(
     let members = gossip.as_ref().map(|gossip| gossip.members().borrow().clone());
     let founding_level = members.map_or(config.level, |members| formation::founding_level(config, &members));
     let node_config = NodeConfig { founding_level, ..node_config(config, &data_dir, advertised, bootstrap) };
-    let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints).await?;
+    let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints, signals.node).await?;
     let broker = Broker::start(node.clone());
     if !bootstrap && node.membership().is_pristine() && gossip.is_none() {
         // The first start created the log, but was interrupted before it bootstrapped the cluster.
@@ -151,7 +162,7 @@ async fn start_node(
     let running = RunningNode { identity, broker, gossip, data_dir: Arc::new(Mutex::new(data_dir)) };
     spawn_membership_tasks(config, &running);
 
-    let service = api_service(config, &running, advertised, stopping);
+    let service = api_service(config, &running, advertised, signals.services);
     endpoints.open(service, |services| running.broker.add_peer_service(services));
     Ok(running)
 }
@@ -162,7 +173,13 @@ async fn bind_gossip(config: &Config) -> Result<Option<Socket>, StartError> {
     Ok(Some(socket))
 }
 
-fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &str) -> Result<Gossip, StartError> {
+fn start_gossip(
+    config: &Config,
+    data_dir: &DataDir,
+    socket: Socket,
+    rpc_addr: &str,
+    stop: NodeStopSignal,
+) -> Result<Gossip, StartError> {
     let Identity { cluster_id, node_id } = data_dir.identity();
     let mut gossip_addr = socket.local_addr();
     if let Some(ip) = config.gossip_advertised {
@@ -184,7 +201,7 @@ fn start_gossip(config: &Config, data_dir: &DataDir, socket: Socket, rpc_addr: &
     let join = config.join.clone();
     let keys = config.gossip_keys.clone();
     let config = seedlog_gossip::Config { join, keys, ..seedlog_gossip::Config::new(me) };
-    Ok(Gossip::start(socket, config)?)
+    Ok(Gossip::start(socket, config, move |reason| stop.fail(reason))?)
 }
 
 async fn choose_cluster(
@@ -290,18 +307,23 @@ async fn start_raft(
     config: NodeConfig,
     gossip: Option<&Gossip>,
     endpoints: &Endpoints,
+    stop: NodeStopSignal,
 ) -> Result<Node, seedlog_raft::StartError> {
     let context = StartContext {
         has_gossip: gossip.is_some(),
         was_member: data_dir.was_member(),
         counters: endpoints.counters().clone(),
+        stop,
         ..StartContext::default()
     };
 
     // A repair needs the peer addresses before Raft is running.
     if let Some(gossip) = gossip {
         let cluster_id = data_dir.identity().cluster_id;
-        drop(spawn(update_addresses(context.addresses.clone(), cluster_id, gossip.members())));
+        let (addresses, members) = (context.addresses.clone(), gossip.members());
+        supervisor::spawn_restarting("peer addresses", move || {
+            update_addresses(addresses.clone(), cluster_id, members.clone())
+        });
     }
 
     let repairing = context.repairing.subscribe();
@@ -332,14 +354,23 @@ async fn serve_during_repair(
 fn spawn_membership_tasks(config: &Config, running: &RunningNode) {
     let RunningNode { identity, broker, gossip, data_dir } = running;
     let node = broker.node();
-    drop(spawn(note_member(node.clone(), data_dir.clone(), gossip.clone())));
+    node.spawn_restarting("join", {
+        let (data_dir, gossip) = (data_dir.clone(), gossip.clone());
+        move |node| note_member(node, data_dir.clone(), gossip.clone())
+    });
 
     let Some(gossip) = gossip else { return };
-    drop(spawn(autopilot::run(node.clone(), gossip.members(), config.dead_server_grace)));
-    drop(spawn(watch_for_copies(node.clone(), gossip.members())));
-    drop(spawn(stop_if_name_taken(node.clone(), gossip.members())));
-    drop(spawn(publish_level(node.clone(), gossip.clone())));
-    drop(spawn(watch_cluster_level(node.clone(), identity.cluster_id, gossip.members())));
+    let (grace, cluster_id) = (config.dead_server_grace, identity.cluster_id);
+    let members = gossip.members();
+    node.spawn_restarting("autopilot", move |node| autopilot::run(node, members.clone(), grace));
+    let members = gossip.members();
+    node.spawn_restarting("copy check", move |node| watch_for_copies(node, members.clone()));
+    let members = gossip.members();
+    node.spawn_restarting("name check", move |node| stop_if_name_taken(node, members.clone()));
+    let publisher = gossip.clone();
+    node.spawn_restarting("level gossip", move |node| publish_level(node, publisher.clone()));
+    let members = gossip.members();
+    node.spawn_restarting("level check", move |node| watch_cluster_level(node, cluster_id, members.clone()));
 }
 
 /// The service behind the gRPC, HTTP and Kafka handlers.

@@ -8,12 +8,12 @@ use crate::topics::{self, Topics};
 use crate::transactions::Transaction;
 use crate::{cleaner, housekeeping};
 use seedlog_raft::{CoordinatorHandler, Node};
+use seedlog_runtime::ResourceOwner;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::Services;
-use seedlog_runtime::{ResourceOwner, spawn};
 use seedlog_state::owners::PrincipalId;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 
 /// The topics, groups, transactions and users of one node. Cheap to clone.
 #[derive(Clone)]
@@ -34,9 +34,15 @@ impl Broker {
     pub fn start(node: Node) -> Broker {
         let status = Arc::new(BrokerStatus::default());
         let (coordinator_queue, group_requests) = CoordinatorQueue::new();
-        drop(spawn(housekeeping::run(node.clone())));
-        node.spawn_until_stopped(cleaner::run(node.clone(), status.clone()));
-        node.spawn_until_stopped(coordinator::run(node.clone(), status.clone(), group_requests));
+        node.spawn_restarting("housekeeping", housekeeping::run);
+        node.spawn_until_stopped("cleaner", {
+            let status = status.clone();
+            move |node| cleaner::run(node, status.clone())
+        });
+        node.spawn_until_stopped("group coordinator", {
+            let (status, requests) = (status.clone(), Arc::new(Mutex::new(group_requests)));
+            move |node| coordinator::run(node, status.clone(), requests.clone())
+        });
 
         let topic_change_permits = Arc::new(Semaphore::new(topics::CONCURRENT_CHANGES_MAX.get()));
         Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status }) }

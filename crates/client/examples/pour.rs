@@ -13,6 +13,7 @@ async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     let address = std::env::args().nth(1).ok_or("usage: pour ADDRESS[,ADDRESS...] < LINES")?;
     let producer = Cluster::connect(address.split(','))?.producer(ProducerOptions::default());
     let (sent, mut deliveries) = tokio::sync::mpsc::unbounded_channel::<Delivery>();
+    #[allow(clippy::disallowed_methods, reason = "an application has its own runtime")]
     let settling = tokio::spawn(async move {
         let mut lines = 0u64;
         let mut written = 0u64;

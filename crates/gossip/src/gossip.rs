@@ -7,7 +7,7 @@ use crate::member::Member;
 use crate::members::Members;
 use crate::task::{Command, GossipTask};
 use seedlog_runtime::udp::Socket;
-use seedlog_runtime::{clock, watch};
+use seedlog_runtime::{clock, supervisor, watch};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -21,14 +21,20 @@ pub struct Gossip {
 
 impl Gossip {
     /// Starts to respond to other nodes and to ask the join addresses. No other node needs to be alive.
-    pub fn start(socket: Socket, config: Config) -> Result<Gossip, StartError> {
+    ///
+    /// Gossip cannot continue after a panic, and calls `stop_node` with the reason.
+    pub fn start(
+        socket: Socket,
+        config: Config,
+        stop_node: impl FnOnce(String) + Send + 'static,
+    ) -> Result<Gossip, StartError> {
         config.check()?;
         let identity = Identity { incarnation: clock::wall_ms(), leaving: false, member: config.me.clone() };
         let counters = Arc::new(SharedCounters::default());
         let (commands, command_receiver) = mpsc::unbounded_channel();
 
         let (task, members) = GossipTask::new(Arc::new(socket), identity, config, counters.clone());
-        seedlog_runtime::spawn(task.run(command_receiver));
+        supervisor::spawn_essential("gossip", task.run(command_receiver), stop_node);
         Ok(Gossip { commands, members, counters })
     }
 

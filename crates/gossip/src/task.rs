@@ -138,7 +138,9 @@ impl GossipTask {
 
     pub async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
         let (to_task, mut datagrams) = mpsc::channel(reader::QUEUED_DATAGRAMS_MAX);
-        let reader = seedlog_runtime::spawn(reader::read_datagrams(self.socket.clone(), to_task));
+        let socket = self.socket.clone();
+        let read = move || reader::read_datagrams(socket.clone(), to_task.clone());
+        let reader = seedlog_runtime::supervisor::spawn_restarting("gossip reader", read);
         let mut lookup_receiver = self.lookup_receiver.take().expect("it runs once");
 
         let mut consecutive_datagrams = 0;

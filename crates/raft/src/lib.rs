@@ -89,7 +89,7 @@ pub use repair::queue::{LiveRepairs, SuspectedDamage};
 pub use repair::scrub::ScrubProgress;
 pub use startup::found_cluster::{FoundClusterError, found_cluster};
 pub use startup::stopped_node::StoppedNode;
-pub use stop::StopReason;
+pub use stop::{StopReason, StopSignal as NodeStopSignal};
 pub use storage::applied::{AppliedSummary, ApplyProgress};
 pub use storage::partition_watch::PartitionWatch;
 pub use storage::reserve::bytes_beside_relocation;

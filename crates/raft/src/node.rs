@@ -21,7 +21,7 @@ use crate::types::TypeConfig;
 use openraft::errors::Fatal;
 use openraft::type_config::alias::WatchReceiverOf;
 use seedlog_log::SegmentRepairer;
-use seedlog_runtime::{FairPermit, ResourceOwner, clock, select, watch};
+use seedlog_runtime::{FairPermit, ResourceOwner, clock, select, supervisor, watch};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use seedlog_state::owners::PrincipalId;
@@ -94,9 +94,21 @@ impl Node {
         self.group.process.stop.stopped().await
     }
 
-    /// Runs `task` in the background, and drops it when the node stops.
-    pub fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.group.process.stop.spawn_until_stopped(task);
+    /// Runs the result of `start` in the background, and again after each panic. It must end when the node stops.
+    pub fn spawn_restarting<F>(&self, name: &'static str, start: impl Fn(Node) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let node = self.clone();
+        supervisor::spawn_restarting(name, move || start(node.clone()));
+    }
+
+    /// As [`Node::spawn_restarting`], but drops the task when the node stops.
+    pub fn spawn_until_stopped<F>(&self, name: &'static str, start: impl Fn(Node) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.spawn_restarting(name, move |node| node.group.process.stop.clone().run_until_stopped(start(node)));
     }
 
     /// Subscribes to the progress of purging. The value is an entry index: the purge task has processed all deletions

@@ -1,7 +1,7 @@
 //! The signal that stops a node. Any task can raise it, for a shutdown or a failure, and the background tasks end when
 //! they see it. Only the first reason is kept, because later errors are usually its consequences.
 
-use seedlog_runtime::{select, spawn, watch};
+use seedlog_runtime::{JoinHandle, select, supervisor, watch};
 use std::fmt;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -20,15 +20,22 @@ pub struct StopSignal {
 }
 
 impl StopSignal {
-    /// Runs `task` in the background, and drops it when the node stops.
-    pub fn spawn_until_stopped(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Runs `task` in the background, and stops the node if it panics.
+    pub fn spawn_essential(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<()> {
         let stop = self.clone();
-        drop(spawn(async move {
-            select! {
-                _ = stop.stopped() => {}
-                () = task => {}
-            }
-        }));
+        supervisor::spawn_essential(name, task, move |reason| stop.fail(reason))
+    }
+
+    /// Runs `task`, and drops it when the node stops.
+    pub(crate) async fn run_until_stopped(self, task: impl Future<Output = ()>) {
+        select! {
+            _ = self.stopped() => {}
+            () = task => {}
+        }
     }
 
     pub fn fail(&self, reason: impl fmt::Display) {

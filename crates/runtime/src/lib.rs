@@ -32,6 +32,7 @@ mod select;
 #[cfg(madsim)]
 pub mod sim;
 mod spawn;
+pub mod supervisor;
 pub mod text;
 #[cfg_attr(madsim, path = "tls/absent.rs")]
 pub mod tls;

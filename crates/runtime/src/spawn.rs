@@ -1,13 +1,17 @@
 //! Starts asynchronous tasks: detached with [`spawn`], or tied to an owner with [`Task`].
 
-use futures_util::future::BoxFuture;
+use crate::supervisor::report_panic;
 use std::future::Future;
+use std::panic::Location;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 pub use tokio::task::{JoinHandle, yield_now};
 
 /// Starts a task. In the simulation it belongs to the current node and dies with it.
+///
+/// A panic is reported, and ends only this task. Start a task that the node needs through the
+/// [`supervisor`](crate::supervisor).
 #[track_caller]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
@@ -15,14 +19,14 @@ where
     F::Output: Send + 'static,
 {
     // Boxing keeps the runtime's large task code from being compiled again for each type of future.
-    let future: BoxFuture<'static, F::Output> = Box::pin(future);
-    tokio::spawn(future)
+    tokio::spawn(report_panic(Location::caller(), Box::pin(future)))
 }
 
 /// A future that continues while its owner does not poll it, and ends when its owner drops it.
 pub struct Task<T>(JoinHandle<T>);
 
 impl<T: Send + 'static> Task<T> {
+    #[track_caller]
     pub fn spawn(future: impl Future<Output = T> + Send + 'static) -> Task<T> {
         Task(spawn(future))
     }

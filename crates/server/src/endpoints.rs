@@ -123,10 +123,17 @@ impl Endpoints {
 /// Starts the tasks that keep the recent history of the traffic and of the groups.
 #[cfg(feature = "http")]
 fn spawn_samplers(service: &Service) {
-    drop(seedlog_runtime::spawn(crate::progress::sampler::sample(service.clone())));
-    let service = service.clone();
-    drop(seedlog_runtime::spawn(async move {
-        let traffic = service.traffic().clone();
-        crate::diagnostics::activity::sample(service.activity(), traffic, service.monitor(), service.stopping()).await;
-    }));
+    use seedlog_runtime::supervisor::spawn_restarting;
+
+    let sampled = service.clone();
+    spawn_restarting("group sampler", move || crate::progress::sampler::sample(sampled.clone()));
+    let sampled = service.clone();
+    spawn_restarting("traffic sampler", move || {
+        let service = sampled.clone();
+        async move {
+            let traffic = service.traffic().clone();
+            crate::diagnostics::activity::sample(service.activity(), traffic, service.monitor(), service.stopping())
+                .await;
+        }
+    });
 }

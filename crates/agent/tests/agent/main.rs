@@ -7,6 +7,7 @@ mod compaction;
 mod grpc;
 mod http;
 mod new_cluster;
+mod panics;
 mod promises;
 mod search;
 mod start;

@@ -226,7 +226,8 @@ async fn a_start_in_the_future_waits_for_its_time_and_skips_older_records() {
     let request = ConsumeRequest { start: Start::Time.into(), start_time_ms: soon, ..Default::default() };
     let mut tail = log.consume_stream(request.clone()).await.unwrap().into_inner();
     let mut waiting = log.clone();
-    let waited = tokio::spawn(async move { waiting.consume(ConsumeRequest { wait_ms: 10_000, ..request }).await });
+    let waited =
+        seedlog_runtime::spawn(async move { waiting.consume(ConsumeRequest { wait_ms: 10_000, ..request }).await });
     let mut older = 0;
     while (clock::wall_ms() as i64) < soon {
         older = log.produce(records(&["older"])).await.unwrap().into_inner().offset;

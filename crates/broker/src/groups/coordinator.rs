@@ -17,7 +17,7 @@ use seedlog_state::refusal::Refusal;
 use seedlog_state::{Command, Outcome};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most that the coordinator's clock advances between two events. A longer gap means that the process was paused
@@ -71,7 +71,8 @@ fn coordinated_term(node: &Node) -> Option<u64> {
 }
 
 /// Runs the coordinator's event loop. Never returns; the caller drops the future when the node stops.
-pub async fn run(node: Node, status: Arc<BrokerStatus>, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
+pub async fn run(node: Node, status: Arc<BrokerStatus>, requests: Arc<Mutex<mpsc::UnboundedReceiver<QueuedRequest>>>) {
+    let mut requests = requests.lock().await;
     let mut running: Option<TermCoordinator> = None;
     let mut tick_at = clock::now();
     loop {

@@ -33,11 +33,11 @@ fn config(node_id: u64, gossip_addr: SocketAddr, join: &[String]) -> Config {
 async fn start(node_id: u64, join: &[String]) -> (Gossip, SocketAddr) {
     let socket = bind().await;
     let addr = socket.local_addr();
-    (Gossip::start(socket, config(node_id, addr, join)).unwrap(), addr)
+    (Gossip::start(socket, config(node_id, addr, join), drop).unwrap(), addr)
 }
 
 async fn restart(node_id: u64, addr: SocketAddr, join: &[String]) -> Gossip {
-    Gossip::start(Socket::bind(addr).await.unwrap(), config(node_id, addr, join)).unwrap()
+    Gossip::start(Socket::bind(addr).await.unwrap(), config(node_id, addr, join), drop).unwrap()
 }
 
 async fn until(gossip: &Gossip, what: &str, want: impl Fn(&Members) -> bool) {
@@ -65,7 +65,7 @@ async fn three() -> (Vec<Gossip>, Vec<SocketAddr>) {
         let own = socket.local_addr();
         // A name instead of an address, as in the network of containers.
         let join = [format!("localhost:{}", addr.port()), own.to_string()];
-        nodes.push(Gossip::start(socket, config(node_id, own, &join)).unwrap());
+        nodes.push(Gossip::start(socket, config(node_id, own, &join), drop).unwrap());
         addrs.push(own);
     }
     for node in &nodes {
@@ -171,7 +171,7 @@ async fn a_node_is_joined_through_an_address_that_it_does_not_advertise() {
     let socket = Socket::bind("0.0.0.0:0".parse().unwrap()).await.unwrap();
     let port = socket.local_addr().port();
     let advertised = format!("127.0.0.1:{port}").parse().unwrap();
-    let one = Gossip::start(socket, config(1, advertised, &[])).unwrap();
+    let one = Gossip::start(socket, config(1, advertised, &[]), drop).unwrap();
     let (two, _) = start(2, &[format!("127.0.0.2:{port}")]).await;
     for node in [&one, &two] {
         until(node, "both", |members| alive(members) == [1, 2]).await;
@@ -186,11 +186,11 @@ async fn an_unknown_host_name_is_reported_and_a_bad_address_is_refused() {
 
     let socket = bind().await;
     let bad = config(2, socket.local_addr(), &["10.0.0.1".into()]);
-    assert!(matches!(Gossip::start(socket, bad), Err(StartError::Join(_))));
+    assert!(matches!(Gossip::start(socket, bad, drop), Err(StartError::Join(_))));
     let socket = bind().await;
     let mut bad = config(2, socket.local_addr(), &[]);
     bad.me.gossip_addr = "0.0.0.0:8401".parse().unwrap();
-    assert!(matches!(Gossip::start(socket, bad), Err(StartError::Member(_))));
+    assert!(matches!(Gossip::start(socket, bad, drop), Err(StartError::Member(_))));
 }
 
 #[tokio::test]
@@ -203,7 +203,7 @@ async fn nodes_with_the_same_key_find_each_other_also_through_their_own_address_
         let own = socket.local_addr();
         join.push(format!("localhost:{}", own.port()));
         let config = Config { keys: keys.clone(), ..config(node_id, own, &join) };
-        nodes.push(Gossip::start(socket, config).unwrap());
+        nodes.push(Gossip::start(socket, config, drop).unwrap());
     }
     for node in &nodes {
         until(node, "all three", |members| alive(members) == [1, 2, 3]).await;

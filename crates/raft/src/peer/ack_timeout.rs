@@ -164,7 +164,7 @@ mod tests {
         in_flight.wait_for_responses(5 * MS).await;
         assert!(start.elapsed() >= 4 * MS, "one request has no response yet");
         let waits = in_flight.clone();
-        let settled = tokio::spawn(async move { waits.wait_for_responses(Duration::MAX).await });
+        let settled = seedlog_runtime::spawn(async move { waits.wait_for_responses(Duration::MAX).await });
         in_flight.note_response();
         settled.await.unwrap();
     }

@@ -2,6 +2,7 @@
 
 use super::counters::RepairCounters;
 use crate::peer::addresses::Addresses;
+use crate::stop::StopSignal;
 use seedlog_log::{EntrySource, Identity};
 use seedlog_runtime::watch;
 use std::sync::Arc;
@@ -19,6 +20,8 @@ pub struct StartContext {
     pub repairing: watch::Sender<Option<StartupRepairStatus>>,
     /// The repair counters, which continue to count after the start.
     pub counters: RepairCounters,
+    /// Stops the node. The tasks that start before it raise this signal if they fail.
+    pub stop: StopSignal,
 }
 
 /// The progress of a start-up repair, and what the node needs to serve its intact entries to peers meanwhile.

@@ -3,6 +3,7 @@
 
 mod watch;
 
+use crate::stop::StopSignal;
 use futures_util::future::{BoxFuture, MapErr, TryFutureExt as _};
 use openraft_rt::AsyncRuntime;
 use openraft_rt_tokio::TokioRuntime;
@@ -16,6 +17,12 @@ use tokio::sync::oneshot;
 
 #[derive(Debug)]
 pub struct NodeRuntime;
+
+tokio::task_local! {
+    /// Stops the node for which openraft starts a task. Each task passes it on to those that it starts. openraft itself
+    /// would not notice the panic of some tasks, such as its timer.
+    pub static NODE_STOP: StopSignal;
+}
 
 /// A time on the node's monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,10 +129,12 @@ impl AsyncRuntime for NodeRuntime {
         T::Output: Send + 'static,
     {
         let (done, joined) = oneshot::channel();
-        drop(seedlog_runtime::spawn(async move {
+        let task = async move {
             // The receiver may be gone. The task runs in any case.
             let _ = done.send(future.await);
-        }));
+        };
+        let stop = NODE_STOP.try_with(StopSignal::clone).unwrap_or_default();
+        stop.spawn_essential("raft", NODE_STOP.scope(stop.clone(), task));
         joined.map_err(|_| TaskLostError)
     }
 
@@ -199,5 +208,14 @@ mod tests {
         S::test_timeout_at().await;
         S::test_mpsc_backpressure().await;
         S::test_watch_multiple_receivers().await;
+    }
+
+    #[tokio::test]
+    async fn a_task_passes_the_stop_signal_of_its_node_on_to_those_that_it_starts() {
+        use super::{AsyncRuntime as _, NODE_STOP, StopSignal};
+        let stop = StopSignal::default();
+        let parent = async { NodeRuntime::spawn(async { NODE_STOP.with(StopSignal::shutdown) }).await.unwrap() };
+        NODE_STOP.sync_scope(stop.clone(), || NodeRuntime::spawn(parent)).await.unwrap();
+        assert!(stop.reason().is_some());
     }
 }

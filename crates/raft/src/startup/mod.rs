@@ -17,6 +17,7 @@ use crate::repair::context::StartContext;
 use crate::repair::startup::{LogOpener, RecoveredStorage};
 use crate::repair::tail_lost::{TailLostFile, TailLostMarker};
 use crate::repair::{live, scrub, tail_recovery};
+use crate::rt::NODE_STOP;
 use crate::stop::{StopReason, StopSignal};
 use crate::storage::applied::ApplyProgress;
 use crate::storage::disk_space::DiskSpace;
@@ -37,7 +38,7 @@ use rand::Rng as _;
 use seedlog_log::{Config, Identity, OpenedLog, SegmentRepairer};
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
-use seedlog_runtime::{FairSemaphore, ResourceOwner, blocking, buggify, select, spawn, watch};
+use seedlog_runtime::{FairSemaphore, ResourceOwner, blocking, buggify, select, watch};
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -89,13 +90,13 @@ impl Node {
         let mut stored = StoredRaftState { vote, last: opened.recovered.last, is_tail_lost };
         let sync_latency = SyncLatency::measure(disk.clone(), &raft_dir, config.heartbeat).await;
 
-        let stop = StopSignal::default();
+        let stop = opener.context.stop.clone();
         let (storage, state_machine) = StorageHandles::start(&opener, opened, vote, &config, &stop);
         let snapshot = state_machine.current_snapshot();
         let network =
             Network { peers: opener.peers.clone(), log: storage.log.shared().clone(), state: storage.state.clone() };
-        let raft = Raft::new(config.node_id, raft_config, network, storage.log.clone(), state_machine).await;
-        let raft = raft.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
+        let raft = Raft::new(config.node_id, raft_config, network, storage.log.clone(), state_machine);
+        let raft = NODE_STOP.scope(stop.clone(), raft).await.map_err(|fatal| StartError::Raft(fatal.to_string()))?;
 
         let members = membership(&raft).await?;
         check_only_member(&members, &config)?;
@@ -108,7 +109,7 @@ impl Node {
             warn_of_a_slow_disk(&sync_latency);
         }
 
-        drop(spawn(supervise(raft.clone(), stop.clone(), storage.log.shared().clone())));
+        stop.spawn_essential("raft watcher", supervise(raft.clone(), stop.clone(), storage.log.shared().clone()));
 
         let (ended_calls, traced_calls) = EndedCallQueue::new(config.tracer.clone());
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
@@ -116,10 +117,11 @@ impl Node {
         let node =
             Node { group: Arc::new(group), request_received_at: None, owner: ResourceOwner::ThisNode, principal: None };
 
-        node.spawn_until_stopped(purge::run(node.clone(), snapshot));
+        node.spawn_until_stopped("purge", move |node| purge::run(node, snapshot.clone()));
         spawn_tasks(&node);
         if node.config().tracer.is_on() {
-            drop(spawn(crate::telemetry::run(node.clone(), traced_calls)));
+            let calls = Arc::new(tokio::sync::Mutex::new(traced_calls));
+            node.spawn_restarting("spans", move |node| crate::telemetry::run(node, calls.clone()));
         }
 
         Ok(node)
@@ -210,20 +212,21 @@ fn new_raft_group(
 }
 
 fn spawn_tasks(node: &Node) {
-    node.spawn_until_stopped(crate::propose::run_id::begin(node.clone()));
-    node.spawn_until_stopped(pauses::detect(node.clone()));
-    node.spawn_until_stopped(reserve_size::run(node.clone()));
-    node.spawn_until_stopped(lagging::run(node.clone()));
-    drop(spawn(transfer::on_full_disk(node.clone())));
-    drop(spawn(transfer::on_damage(node.clone())));
-    drop(spawn(transfer::on_stall_or_firewall(node.clone())));
-    drop(spawn(scrub::run(node.clone())));
-    drop(spawn(tail_recovery::run(node.clone())));
-    drop(spawn(readiness::run(node.clone())));
+    let stop = &node.group.process.stop;
+    node.spawn_until_stopped("run id", crate::propose::run_id::begin);
+    node.spawn_until_stopped("pause detector", pauses::detect);
+    node.spawn_until_stopped("disk reserve", reserve_size::run);
+    node.spawn_until_stopped("lag tracker", lagging::run);
+    node.spawn_restarting("transfer on a full disk", transfer::on_full_disk);
+    node.spawn_restarting("transfer on damage", transfer::on_damage);
+    node.spawn_restarting("transfer on a stall", transfer::on_stall_or_firewall);
+    node.spawn_restarting("scrub", scrub::run);
+    stop.spawn_essential("tail recovery", tail_recovery::run(node.clone()));
+    node.spawn_restarting("readiness", readiness::run);
 
-    let stop = node.group.process.stop.clone();
-    let probe = node.disk_space().clone().probe();
-    node.spawn_until_stopped(async move { stop.fail(probe.await) });
+    let probed = node.clone();
+    let probe = async move { probed.fail(probed.disk_space().clone().probe().await) };
+    stop.spawn_essential("disk probe", stop.clone().run_until_stopped(probe));
 }
 
 /// The Raft state found on the disk at start-up.
@@ -312,7 +315,7 @@ impl StorageHandles {
         let progress = ApplyProgress::new((&recovered.checkpoint).into());
         let state_machine = StateMachine::new(recovered.checkpoint, start, log.clone(), progress.clone());
         let state = state_machine.shared_state();
-        stop.spawn_until_stopped(worker.run(state.clone()));
+        stop.spawn_essential("repair", stop.clone().run_until_stopped(worker.run(state.clone())));
 
         (StorageHandles { log, state, progress, queue, repairer, disk_space }, state_machine)
     }

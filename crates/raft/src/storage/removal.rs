@@ -6,7 +6,7 @@ use super::shared::SharedLog;
 use super::unfreed_files::{STEP_PAUSE, UnfreedFiles};
 use crate::stop::StopSignal;
 use seedlog_log::PurgedFiles;
-use seedlog_runtime::{JoinHandle, blocking, clock, spawn};
+use seedlog_runtime::{JoinHandle, blocking, clock};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -28,8 +28,8 @@ struct RemovalRequest {
 impl FileRemover {
     pub fn start(shared: Arc<SharedLog>, disk_space: Arc<DiskSpace>, stop: StopSignal) -> FileRemover {
         let (queue, requests) = mpsc::unbounded_channel();
-        let task = RemovalTask { shared, disk_space, stop, unfreed: UnfreedFiles::default() };
-        FileRemover { queue, task: spawn(task.run(requests)) }
+        let task = RemovalTask { shared, disk_space, stop: stop.clone(), unfreed: UnfreedFiles::default() };
+        FileRemover { queue, task: stop.spawn_essential("file removal", task.run(requests)) }
     }
 
     pub fn add(&self, files: PurgedFiles, first_index: u64) {
@@ -40,7 +40,7 @@ impl FileRemover {
     /// Waits until all files are removed.
     pub async fn finish(self) {
         drop(self.queue);
-        // The task does not panic. If the node was killed in the simulation, no code waits.
+        // A panic has stopped the node. If the node was killed in the simulation, no code waits.
         let _ = self.task.await;
     }
 }

@@ -64,24 +64,8 @@ pub fn start(context: WriterContext) -> WriterQueue {
         pending: VecDeque::new(),
         seal_timer: SealTimer { since: clock::now(), is_scheduled: false, is_due: false },
     };
-    drop(spawn(async move {
-        let _stop_on_panic = StopOnPanic { stop };
-        writer.run().await;
-    }));
+    stop.spawn_essential("log writer", writer.run());
     queue
-}
-
-/// Stops the node if the writer panics.
-struct StopOnPanic {
-    stop: StopSignal,
-}
-
-impl Drop for StopOnPanic {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.stop.fail("the log's writer panicked");
-        }
-    }
 }
 
 /// Schedules the seal that follows the last batch when the log becomes idle.
@@ -206,14 +190,14 @@ impl Writer {
         let Some(deferred) = self.log().take_deferred() else { return };
         let call = self.shared.begin_background_io();
         let stop = self.stop.clone();
-        drop(spawn(async move {
+        self.stop.spawn_essential("checkpoint writer", async move {
             if buggify!("deferred_checkpoints") {
                 clock::sleep(Duration::from_millis(300)).await;
             }
             if let Err(error) = blocking(move || call.run(|| deferred.finish())).await {
                 stop.fail(error);
             }
-        }));
+        });
     }
 
     /// Returns the next request, after moving all queued requests to `pending`.

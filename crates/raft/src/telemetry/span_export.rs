@@ -10,14 +10,16 @@ use crate::node::Node;
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_runtime::{clock, select};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 
 /// How long after its response a call waits for the slowest node.
 const PEER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Exports the spans of the calls in turn, until the node has stopped.
-pub async fn run(node: Node, mut calls: mpsc::Receiver<ExportMessage>) {
+pub async fn run(node: Node, calls: Arc<Mutex<mpsc::Receiver<ExportMessage>>>) {
+    let mut calls = calls.lock().await;
     loop {
         let next = select! {
             next = calls.recv() => next,

@@ -137,7 +137,7 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
     let calls: Vec<_> = (0..CALLS)
         .map(|number| {
             let node = node.clone();
-            tokio::spawn(async move {
+            seedlog_runtime::spawn(async move {
                 (number, Partition::of_default_topic(&node).produce(vec![record(number), record(number + 1)]).await)
             })
         })
@@ -176,7 +176,7 @@ fn refused_changes_of_the_membership_do_not_hang_the_node() {
                     assert!(matches!(refused, Err(ChangeError::NoMember { node_id: 9 })), "{refused:?}");
                 }
             };
-            let changes = [(); 3].map(|()| tokio::spawn(change(node.clone())));
+            let changes = [(); 3].map(|()| seedlog_runtime::spawn(change(node.clone())));
             while changes.iter().any(|change| !change.is_finished()) {
                 Partition::of_default_topic(&node).produce(vec![record(0)]).await.unwrap();
             }
@@ -207,7 +207,7 @@ async fn a_cancelled_call_disturbs_no_other() {
 async fn a_new_record_wakes_a_waiting_reader() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), config()).await;
-    let waiting = tokio::spawn({
+    let waiting = seedlog_runtime::spawn({
         let node = node.clone();
         async move {
             Partition::of_default_topic(&node).wait_for(2).await;
@@ -217,7 +217,7 @@ async fn a_new_record_wakes_a_waiting_reader() {
     produce(&node, 0..3).await;
     assert!(waiting.await.unwrap().1 >= 3);
     // A shutdown wakes it, too.
-    let waiting = tokio::spawn({
+    let waiting = seedlog_runtime::spawn({
         let node = node.clone();
         async move { Partition::of_default_topic(&node).wait_for(1000).await }
     });

@@ -101,7 +101,7 @@ async fn stall(operations: &Arc<RwLock<()>>) -> std::sync::mpsc::Sender<()> {
     let (stalled, end) = std::sync::mpsc::channel::<()>();
     let (started, is_stalled) = tokio::sync::oneshot::channel();
     let operations = operations.clone();
-    drop(tokio::spawn(blocking(move || {
+    drop(seedlog_runtime::spawn(blocking(move || {
         let _no_answer = operations.write().unwrap();
         started.send(()).unwrap();
         // Returns when the test drops the sender.
@@ -132,7 +132,7 @@ async fn hundreds_of_slow_reads_delay_neither_a_write_nor_the_reads_of_others() 
     let readers: Vec<_> = (0..READERS)
         .map(|_| {
             let node = node.clone();
-            tokio::spawn(async move {
+            seedlog_runtime::spawn(async move {
                 seedlog_log::values(&Partition::of_default_topic(&node).read(0, 1, 1).await.unwrap().batches, 0)[0]
                     .bytes
                     .clone()
@@ -165,7 +165,7 @@ async fn the_slow_removal_of_trimmed_segments_does_not_delay_a_write() {
         Partition::of_default_topic(&node).produce(vec![vec![0; 500].into()]).await.unwrap();
     }
     let stalled = stall(&disk.reads).await;
-    let trimmed = tokio::spawn({
+    let trimmed = seedlog_runtime::spawn({
         let node = node.clone();
         async move { Partition::of_default_topic(&node).trim(15).await }
     });

@@ -57,7 +57,10 @@ pub(crate) fn connections_max() -> usize {
 pub fn accounts() -> &'static Accounts {
     static ALL: LazyLock<Accounts> = LazyLock::new(|| {
         #[cfg(not(madsim))]
-        if let Err(error) = std::thread::Builder::new().name("memory".into()).spawn(|| ALL.measure_forever()) {
+        if let Err(error) = std::thread::Builder::new()
+            .name("memory".into())
+            .spawn(|| crate::supervisor::run_restarting("memory limit", || ALL.measure_forever()))
+        {
             tracing::warn!("cannot start the thread that measures the memory: {error}");
         }
         Accounts {

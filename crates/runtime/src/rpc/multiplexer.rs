@@ -8,6 +8,7 @@ use super::{KafkaHandler, stream};
 use crate::accept::{FIRST_REQUEST_DEADLINE, HTTP_CONNECTION_BYTES, OpenConnection, accept};
 use crate::clock;
 use crate::memory::socket::limit_unread_bytes;
+use crate::supervisor::supervised;
 use crate::tls::{Handshakes, ServerTls};
 use crate::warnings::WarningLimiter;
 use std::io;
@@ -58,7 +59,7 @@ impl Multiplexer {
                     }
                     Ok(None) | Err(_) => {}
                 },
-                accepted = self.source.next() => drop(self.undecided.spawn(accepted.with_first_byte())),
+                accepted = self.source.next() => drop(self.undecided.spawn(supervised(accepted.with_first_byte()))),
             }
         }
     }

@@ -114,13 +114,16 @@ impl ClientTls {
         let tls = Arc::new(self);
         let followed = Arc::downgrade(&tls);
 
-        drop(crate::spawn(async move {
-            while let Some(tls) = followed.upgrade() {
-                tls.refresh_config().await;
-                drop(tls);
-                clock::sleep(FOLLOW_EVERY).await;
+        crate::supervisor::spawn_restarting("peer certificate reload", move || {
+            let followed = followed.clone();
+            async move {
+                while let Some(tls) = followed.upgrade() {
+                    tls.refresh_config().await;
+                    drop(tls);
+                    clock::sleep(FOLLOW_EVERY).await;
+                }
             }
-        }));
+        });
         tls
     }
 

@@ -7,6 +7,7 @@ use super::refusal::HandshakeFailure;
 use crate::accept::{KAFKA_TLS_CONNECTION_BYTES, OpenConnection, accept};
 use crate::clock;
 use crate::rpc::{Identity, Socket};
+use crate::supervisor::supervised;
 use crate::warnings::warn;
 use rustls::server::Acceptor;
 use std::collections::VecDeque;
@@ -74,7 +75,8 @@ impl Handshakes {
         }
 
         let has_client_hello = Arc::new(AtomicBool::new(false));
-        let task = self.running.spawn(handshake(socket, connection, self.tls.clone(), has_client_hello.clone()));
+        let task =
+            self.running.spawn(supervised(handshake(socket, connection, self.tls.clone(), has_client_hello.clone())));
         self.by_age.push_back(PendingHandshake { task, has_client_hello });
     }
 

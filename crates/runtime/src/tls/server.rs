@@ -16,6 +16,7 @@ use rustls::{RootCertStore, ServerConfig};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::Mutex as AsyncMutex;
 
 /// HTTP/2 for gRPC, and HTTP/1.1 for programs that know nothing else.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -85,7 +86,10 @@ impl ServerTls {
         let tls = Arc::new(ServerTls { files, name_of, current: RwLock::new(Arc::new(current)) });
         let mut hosts = vec![host];
         hosts.extend(client_host);
-        drop(crate::spawn(reload_on_change(Arc::downgrade(&tls), watched, hosts, peers_accept)));
+        let (reloaded, watched) = (Arc::downgrade(&tls), Arc::new(AsyncMutex::new(watched)));
+        crate::supervisor::spawn_restarting("server certificate reload", move || {
+            reload_on_change(reloaded.clone(), watched.clone(), hosts.clone(), peers_accept.clone())
+        });
         Ok(tls)
     }
 
@@ -116,7 +120,13 @@ impl ServerTls {
     }
 }
 
-async fn reload_on_change(tls: Weak<ServerTls>, mut watched: WatchedFiles, hosts: Vec<String>, peers_accept: Accepts) {
+async fn reload_on_change(
+    tls: Weak<ServerTls>,
+    watched: Arc<AsyncMutex<WatchedFiles>>,
+    hosts: Vec<String>,
+    peers_accept: Accepts,
+) {
+    let mut watched = watched.lock().await;
     let mut rejected = None;
     loop {
         let (read, is_new) = match rejected.take() {

@@ -4,9 +4,10 @@
 use crate::diagnostics::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_raft::{Monitor, NotReadyReason, SyncLatency};
+use seedlog_runtime::supervisor::panic_counts;
 use seedlog_runtime::tls::expired_certificates;
 
-/// Returns the findings about the node's readiness, disk, log and clock.
+/// Returns the findings about the node's readiness, disk, log, tasks and clock.
 pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     let mut found: Vec<Finding> = node.why_not_ready().iter().map(not_ready_finding).collect();
     let mut add = |holds: bool, reason, certainty, what: String, advice: &str| {
@@ -42,6 +43,13 @@ pub(crate) fn findings(node: &Monitor) -> Vec<Finding> {
     let lost = node.silently_lost_entries();
     let what = format!("the disk has lost {lost} synced entries without an error");
     add(lost > 0, "DISK_LOSES_DATA", Certainty::Certain, what, "replace this disk");
+
+    // The text of a panic may contain the data of any client, so only the log has it.
+    for (task, count) in panic_counts() {
+        let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
+        let advice = "this is a bug: report it with the node's log, then restart the node to clear this finding";
+        add(true, "TASK_PANICKED", Certainty::Certain, format!("the task `{task}` has panicked {times}"), advice);
+    }
 
     if let Some(seconds) = node.clock_behind_log_ms().map(|ms| ms / 1000) {
         let what = format!("the clock is {seconds} s behind the log's last append time, so reads by time are inexact");

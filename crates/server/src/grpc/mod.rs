@@ -397,7 +397,7 @@ pub(crate) fn add_standard_services(
 /// Reports the node's health to those who watch it, until the node stops.
 pub(crate) fn spawn_health_reporter(service: Service, healthy: watch::Sender<bool>) {
     #[cfg(not(madsim))]
-    drop(seedlog_runtime::spawn(health::run(service, healthy)));
+    seedlog_runtime::supervisor::spawn_restarting("gRPC health", move || health::run(service.clone(), healthy.clone()));
     #[cfg(madsim)]
     drop((service, healthy));
 }

@@ -17,6 +17,7 @@ use hyper_util::server::conn::auto;
 use seedlog_runtime::accept::{FIRST_REQUEST_DEADLINE, HTTP_CONNECTION_BYTES, OpenConnection, accept, listen};
 use seedlog_runtime::memory::{self, ChargedSocket, ResponseBody, call_bytes};
 use seedlog_runtime::rpc::Caller;
+use seedlog_runtime::supervisor::supervised;
 use seedlog_runtime::{clock, watch};
 use std::future::{pending, poll_fn};
 use std::io;
@@ -77,13 +78,13 @@ impl HttpListener {
                 accepted = accept(&self.listener) => accepted,
             };
             while connections.try_join_next().is_some() {}
-            connections.spawn(serve_connection(
+            connections.spawn(supervised(serve_connection(
                 socket,
                 connection,
                 stage.clone(),
                 self.hosts.clone(),
                 stopping.clone(),
-            ));
+            )));
         }
 
         drop(self.listener);

@@ -150,7 +150,7 @@ impl World {
         let trace = self.trace.clone();
         let start = async move {
             let socket = Socket::bind("0.0.0.0:8401".parse().unwrap()).await.unwrap();
-            let gossip = Gossip::start(socket, config).unwrap();
+            let gossip = Gossip::start(socket, config, drop).unwrap();
             seedlog_runtime::spawn(observe(node_id, gossip.members(), trace));
             gossip
         };

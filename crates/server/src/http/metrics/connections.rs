@@ -6,6 +6,7 @@ use seedlog_auth::AclCounters;
 use seedlog_runtime::accept::{ConnectionCounts, connection_counts};
 use seedlog_runtime::memory::{Budget, accounts, reservations};
 use seedlog_runtime::process::{ProcessNumbers, process_numbers};
+use seedlog_runtime::supervisor::panic_counts;
 use seedlog_runtime::tls::{CertificateState, HandshakeCounts, certificate_state, handshake_counts};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -13,6 +14,8 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn add(page: &mut MetricsPage) {
     page.info("build", "The version of the program", ["version"], [VERSION.to_owned()]);
     add_process(page, process_numbers().as_ref());
+    let help = "Panics of the node's tasks. `seedlog status` names the tasks";
+    page.counter("task_panics", help, panic_counts().values().sum::<u64>());
     add_connections(page, connection_counts());
 
     page.bytes("memory_limit", "The value of the `memory` setting", Budget::current().bytes() as u64);

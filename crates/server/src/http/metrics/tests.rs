@@ -15,8 +15,9 @@ use seedlog_state::settings::TopicChange;
 use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, BTreeSet};
 
-const FROM_THE_START_ON: [(&str, &str); 26] = [
+const FROM_THE_START_ON: [(&str, &str); 27] = [
     ("seedlog_build", "info"),
+    ("seedlog_task_panics", "counter"),
     ("seedlog_open_connections", "gauge"),
     ("seedlog_refused_connections", "counter"),
     ("seedlog_silent_connections", "counter"),
@@ -182,7 +183,7 @@ async fn a_starting_node_shows_that_it_is_not_ready_and_its_counters() {
 #[tokio::test]
 async fn other_tasks_run_between_the_pages_of_many_scrapes() {
     let stage = NodeStage::Serving(serving().await);
-    let scrapes: Vec<_> = (0..50).map(|_| tokio::spawn(scrape(stage.clone()))).collect();
+    let scrapes: Vec<_> = (0..50).map(|_| seedlog_runtime::spawn(scrape(stage.clone()))).collect();
     let mut before = 0;
     while before < scrapes.len() {
         tokio::task::yield_now().await;
