@@ -106,7 +106,7 @@ impl Node {
         both_ways(between(&[self.id], &peers))
     }
 
-    fn machine(&self) -> NodeHandle {
+    pub fn machine(&self) -> NodeHandle {
         Handle::current().get_node(self.id).expect("the machine exists")
     }
 

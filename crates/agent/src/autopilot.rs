@@ -58,6 +58,10 @@ enum AutopilotAction {
         name: String,
         replaces: Option<u64>,
     },
+    /// Makes these learners voters in one change.
+    PromoteTogether {
+        node_ids: BTreeSet<u64>,
+    },
     /// Records the new name or feature level that a member reports.
     Update {
         node_id: u64,
@@ -86,9 +90,11 @@ impl fmt::Display for AutopilotAction {
             AutopilotAction::Promote { node_id, name, replaces: Some(dead) } => {
                 write!(f, "make {name} ({node_id:016x}) a voter in place of {dead:016x}, which is dead")
             }
+            AutopilotAction::PromoteTogether { node_ids } => {
+                write!(f, "make {} voters, since they have caught up", format_ids(node_ids))
+            }
             AutopilotAction::FinishJointChange { voters } => {
-                let voters: Vec<String> = voters.iter().map(|node_id| format!("{node_id:016x}")).collect();
-                write!(f, "complete the interrupted change to the voters {}", voters.join(", "))
+                write!(f, "complete the interrupted change to the voters {}", format_ids(voters))
             }
             AutopilotAction::Update { node_id, name, level } => {
                 write!(f, "{node_id:016x} is {name} and supports feature level {level}")
@@ -96,6 +102,10 @@ impl fmt::Display for AutopilotAction {
             AutopilotAction::Remove { node_id, why } => write!(f, "remove {node_id:016x}: {why}"),
         }
     }
+}
+
+fn format_ids(node_ids: &BTreeSet<u64>) -> String {
+    node_ids.iter().map(|node_id| format!("{node_id:016x}")).collect::<Vec<_>>().join(", ")
 }
 
 /// Runs until the node stops. Decides again when gossip or Raft report a change, when a learner makes progress, and
@@ -116,7 +126,14 @@ pub async fn run(node: Node, mut member_updates: watch::Receiver<Arc<Members>>, 
 
         let unreachable_for = |node_id| node.monitor().unreachable_for(node_id);
         let next_poll = now + POLL_INTERVAL;
-        let wake_at = match decide(&status, &members, &unreachable_for, &failures, now, grace) {
+        let decision = decide(&status, &members, &unreachable_for, &failures, now, grace);
+        let decision = match (decision, node.membership().promoted_learners_min()) {
+            (Some(AutopilotAction::Promote { .. }), count @ 2..) => {
+                learners_to_promote_together(&status, &members, count)
+            }
+            (decision, _) => decision,
+        };
+        let wake_at = match decision {
             Some(change) => {
                 if !buggify!("autopilot_hesitates") && apply_change(&node, change, &mut failures).await {
                     continue;
@@ -185,6 +202,9 @@ async fn apply_change(node: &Node, change: AutopilotAction, failures: &mut Faile
         }
         AutopilotAction::Promote { node_id, replaces, .. } => {
             node.membership().change_voters(BTreeSet::from([*node_id]), replaces.iter().copied().collect()).await
+        }
+        AutopilotAction::PromoteTogether { node_ids } => {
+            node.membership().change_voters(node_ids.clone(), BTreeSet::new()).await
         }
         AutopilotAction::Update { node_id, name, level } => {
             node.membership().update_member(*node_id, name.clone(), *level).await
@@ -310,6 +330,14 @@ fn learner_to_promote(
         }
     }
     None
+}
+
+/// `None` until `count` live learners have caught up.
+fn learners_to_promote_together(status: &Status, gossip: &Members, count: usize) -> Option<AutopilotAction> {
+    let learners = status.members.iter().filter(|member| !member.voter && is_alive(status, gossip, member.node_id));
+    let caught_up = learners.filter(|learner| learner.matched_index >= Some(status.caught_up_index));
+    let node_ids: BTreeSet<u64> = caught_up.map(|learner| learner.node_id).take(count).collect();
+    (node_ids.len() == count).then_some(AutopilotAction::PromoteTogether { node_ids })
 }
 
 /// A member that has left, that has been dead for long enough, or a learner with the name of a running voter. A voter

@@ -6,6 +6,7 @@ mod full_disk;
 mod migration;
 mod mirror_gap;
 mod paused_node;
+mod restore;
 mod slow_nodes;
 
 use crate::machine::address;
@@ -74,6 +75,10 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
     plan.network.message_bytes_max = 64 << 10;
     match incident.kind {
         IncidentKind::PausedNode => {}
+        IncidentKind::Restore => {
+            plan.nodes = if rng.random_bool(0.5) { 3 } else { 5 };
+            plan.config.all_are_founders = true;
+        }
         IncidentKind::Migration => plan.nodes = if rng.random_bool(0.5) { 1 } else { 3 },
         IncidentKind::FullDisk => {
             plan.nodes = if rng.random_bool(0.3) { 1 } else { 3 };
@@ -104,6 +109,7 @@ async fn play(kind: IncidentKind, context: IncidentContext) -> ScriptResult {
         IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(context).boxed(),
         IncidentKind::BusyTable => busy_table::play(context).boxed(),
         IncidentKind::MirrorGap => mirror_gap::play(context).boxed(),
+        IncidentKind::Restore => restore::play(context).boxed(),
         IncidentKind::Migration => migration::play(context).boxed(),
     };
     script.await

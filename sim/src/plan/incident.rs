@@ -28,6 +28,8 @@ pub enum IncidentKind {
     BusyTable,
     /// The source trims a topic while its mirror is stopped.
     MirrorGap,
+    /// All disks are lost, and the nodes return one by one after a backup is restored.
+    Restore,
     /// A Kafka cluster is copied and cut over. Only plans with a mirror draw this.
     Migration,
 }
@@ -36,7 +38,7 @@ impl Incident {
     /// Returns an incident whose kind `turn` selects in rotation.
     pub(super) fn draw(seed: u64, turn: u64) -> Incident {
         use IncidentKind::*;
-        let kinds = [PausedNode, FullDisk, SlowFollower, SlowReplacement, SlowSnapshots, BusyTable, MirrorGap];
+        let kinds = [PausedNode, FullDisk, SlowFollower, SlowReplacement, SlowSnapshots, BusyTable, MirrorGap, Restore];
         Incident { kind: kinds[(turn % kinds.len() as u64) as usize], seed: seed as u32 }
     }
 }

@@ -7,6 +7,7 @@ use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{ProduceRequest, Record};
 use seedlog_broker::Partition;
 use seedlog_log::{DataDir, Identity, OpenError, verify_data_dir};
+use seedlog_raft::NotReadyReason;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::sim::CrashAt;
 use seedlog_runtime::disk::{Disk, SimDisk};
@@ -85,6 +86,66 @@ async fn the_only_survivor_founds_a_cluster_that_others_join_and_the_old_one_can
     assert_eq!((mistaken.identity(), Partition::of_default_topic(mistaken.node()).range()), (old, (0, 2)));
     assert_eq!(voters(&founder), 2);
     for agent in [mistaken, joined, founder] {
+        agent.shutdown().await;
+    }
+}
+
+fn with_founders(config: Config, count: u32) -> Config {
+    Config { bootstrap_expect: (1..=count).map(|number| format!("node-{number}")).collect(), ..config }
+}
+
+async fn until_it_awaits_founders(agent: &Agent) {
+    let is_waiting = || matches!(agent.node().monitor().why_not_ready(), Some(NotReadyReason::AwaitingFounders { .. }));
+    until("it waits for the founders", is_waiting).await;
+}
+
+#[tokio::test]
+async fn a_recovered_node_waits_for_a_majority_of_the_founders_until_it_has_had_one() {
+    let (disk, _, id) = survivor().await;
+    found(&disk, Path::new("/new")).unwrap();
+    let usual = || with_founders(config("node-2", "/new", &[]), 3);
+    // Neither a restart nor a start without founders ends the wait.
+    for config in [usual(), config("node-2", "/new", &[])] {
+        let agent = start(config, &disk).await;
+        until("it leads", || agent.node().monitor().leads().is_some()).await;
+        agent.shutdown().await;
+    }
+
+    let founder = start(usual(), &disk).await;
+    until_it_awaits_founders(&founder).await;
+    let partition = Partition::of_default_topic(founder.node());
+    let topic = founder.broker().topics().local("default").unwrap();
+    let (produced, deleted) = tokio::join!(partition.produce(vec!["alone".into()]), topic.delete());
+    assert!(produced.is_err() && deleted.is_err(), "{produced:?}, {deleted:?}");
+
+    let joined = start(config("node-3", "/data", &[&founder]), &Arc::new(SimDisk::new(3))).await;
+    until("both are ready", || founder.node().monitor().is_ready() && joined.node().monitor().is_ready()).await;
+    joined.leave().await.unwrap();
+    founder.shutdown().await;
+
+    let shrunk = start(usual(), &disk).await;
+    assert_eq!(produce(&shrunk, id, 2, "c").await, (2, false));
+    assert_eq!(voters(&shrunk), 1);
+    shrunk.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_recovered_node_stays_the_only_voter_until_one_change_completes_the_majority() {
+    let (disk, _, id) = survivor().await;
+    found(&disk, Path::new("/new")).unwrap();
+    let founder = start(with_founders(config("node-2", "/new", &[]), 5), &disk).await;
+    let join =
+        async |name| start(with_founders(config(name, "/data", &[&founder]), 5), &Arc::new(SimDisk::new(3))).await;
+
+    let second = join("node-3").await;
+    until("it has the records", || Partition::of_default_topic(second.node()).range() == (0, 2)).await;
+    assert!(Partition::of_default_topic(second.node()).produce(vec!["early".into()]).await.is_err());
+    assert_eq!((voters(&founder), second.node().monitor().is_ready()), (1, false));
+
+    let third = join("node-4").await;
+    until("three voters", || voters(&second) == 3).await;
+    assert_eq!(produce(&second, id, 2, "c").await, (2, false));
+    for agent in [third, second, founder] {
         agent.shutdown().await;
     }
 }

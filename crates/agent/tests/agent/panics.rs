@@ -16,7 +16,7 @@ const FIRST_STORE: &str = "00000000000000000000.store";
 
 async fn start(disk: Arc<SimDisk>) -> Agent {
     let mut config = Config::new("/data".into(), ([127, 0, 0, 1], 0).into());
-    config.log.segment_bytes_max = 2048;
+    config.log.segment_bytes_max = 4 << 10;
     let agent = Agent::start(config, disk).await.unwrap();
     clock::timeout(SOON, agent.node().monitor().ready()).await.unwrap().unwrap();
     agent

@@ -32,6 +32,7 @@ use openraft::type_config::alias::OneshotReceiverOf;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{FairPermit, select};
+use seedlog_state::entry::DecodedPayload;
 use seedlog_state::{Command, Outcome};
 use seedlog_trace::Call;
 use std::sync::Arc;
@@ -191,8 +192,9 @@ impl Node {
             return Err(ProposeError::NotLeader { leader: None });
         }
 
-        // Entries without a purpose add no data. A node that has lost entries needs one of them before it can vote.
-        if draft.requirements().purpose.is_some() && self.awaited_founders().is_some() {
+        // The other entries come from the nodes themselves. A node that has lost entries needs one before it can vote.
+        let deletes_topic = matches!(&draft.decoded, DecodedPayload::Command { command, .. } if matches!(**command, Command::DeleteTopic { .. }));
+        if (draft.requirements().purpose.is_some() || deletes_topic) && self.awaited_founders().is_some() {
             return Err(ProposeError::NotLeader { leader: None });
         }
 

@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub(crate) mod founders;
+pub(crate) mod restored;
 mod rules;
 
 pub use rules::NotReadyReason;
@@ -31,6 +32,8 @@ use rules::{LeaderContact, ReadinessInputs};
 pub(crate) struct ReadinessFlags {
     /// The wait for the founders is over; see `founders.rs`.
     has_formed: AtomicBool,
+    /// The content of the file `restored` when the node started.
+    restored_records: Option<u64>,
     /// Wakes the callers of [`Monitor::out_of_service`](crate::Monitor::out_of_service).
     is_out_of_service: watch::Sender<bool>,
     /// This node has caught up with a leader since it started or was last out of service.
@@ -46,9 +49,10 @@ pub(crate) struct ReadinessFlags {
 }
 
 impl ReadinessFlags {
-    pub fn new(was_member: bool) -> ReadinessFlags {
+    pub fn new(was_member: bool, restored_records: Option<u64>) -> ReadinessFlags {
         ReadinessFlags {
             has_formed: AtomicBool::new(false),
+            restored_records,
             is_out_of_service: watch::channel(false).0,
             has_caught_up: AtomicBool::new(false),
             is_leader_silent: AtomicBool::new(false),

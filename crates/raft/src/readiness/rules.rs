@@ -56,10 +56,10 @@ pub enum NotReadyReason {
     /// The node is new, or has a new disk. Until it votes, the cluster may not survive the restart of a voter.
     #[error("the leader has not made this node a voter yet")]
     NotVotingYet,
-    /// The cluster is new, and has too few voters to accept writes. Has the names of the founders that do not vote.
+    /// The cluster is new or restored, and has too few voters to accept writes. Names the founders that do not vote.
     #[error(
-        "the new cluster is waiting for {} (--bootstrap-expect) to vote; check that the nodes can reach each other's \
-         gRPC port, or take nodes that have left out of the list",
+        "the new cluster is waiting for {} (--bootstrap-expect) to vote; check that the nodes are running and can \
+         reach each other's gRPC port, or take nodes that have left out of the list",
         missing.join(", ")
     )]
     AwaitingFounders { missing: Vec<String> },

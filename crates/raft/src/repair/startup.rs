@@ -7,6 +7,7 @@
 use crate::error::StartError;
 use crate::peer::Peers;
 use crate::peer::addresses::peer_addresses;
+use crate::readiness::restored::RestoredFile;
 use crate::repair::collect::{EntryCollector, RepairProgress};
 use crate::repair::context::StartContext;
 use crate::repair::tail_lost::TailLostFile;
@@ -32,6 +33,7 @@ pub(crate) struct LogOpener {
     pub config: Config,
     pub vote: VoteFile,
     pub tail_lost: TailLostFile,
+    pub restored: RestoredFile,
     pub peers: Peers,
     pub context: StartContext,
     /// The pause before the same peer is asked again.
@@ -44,6 +46,8 @@ pub(crate) struct RecoveredStorage {
     pub vote: Option<Vote>,
     /// Whether the 'tail lost' marker is set.
     pub is_tail_lost: bool,
+    /// See [`RestoredFile::read`].
+    pub restored_records: Option<u64>,
     /// How many entries the repair fetched. `None` if the log needed no repair.
     pub repaired: Option<usize>,
 }
@@ -55,14 +59,14 @@ impl LogOpener {
         let mut repair = RepairProgress { round_bytes: ROUND_BYTES.get(), ..RepairProgress::default() };
         loop {
             let error = match self.try_open().await {
-                Ok(RecoveredStorage { opened, vote, is_tail_lost, .. }) => {
+                Ok(storage) => {
                     self.context.counters.lock().is_repairing = false;
                     let repaired = repair.previous_report.map(|_| repair.fetched);
                     if let Some(entries) = repaired {
                         tracing::info!(entries, "the log is repaired");
                     }
                     self.context.repairing.send(None);
-                    return Ok(RecoveredStorage { opened, vote, is_tail_lost, repaired });
+                    return Ok(RecoveredStorage { repaired, ..storage });
                 }
                 Err(error) if is_damage(&error) => error,
                 Err(error) => return Err(error),
@@ -80,15 +84,17 @@ impl LogOpener {
         let dir = self.dir.clone();
         let vote = self.vote.clone();
         let tail_lost = self.tail_lost.clone();
+        let restored = self.restored.clone();
         let mut config = self.config.clone();
         blocking(move || {
+            let restored_records = restored.read()?;
             let voted = vote.read()?;
             let is_tail_lost = tail_lost.exists()?;
             // A node that has voted must have a log, even if it is empty.
             config.create &= voted.is_none() && !is_tail_lost;
             let opened = seedlog_log::open(disk, &dir, config)?;
             vote.check(voted.as_ref(), opened.recovered.last.map_or(0, |last| last.term))?;
-            Ok(RecoveredStorage { opened, vote: voted, is_tail_lost, repaired: None })
+            Ok(RecoveredStorage { opened, vote: voted, is_tail_lost, restored_records, repaired: None })
         })
         .await
     }

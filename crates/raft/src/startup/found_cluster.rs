@@ -1,6 +1,7 @@
 //! Creates a new single-voter cluster from an existing log, after restoring a backup or when recovering from one
 //! surviving node. This works on the files directly, before the node starts.
 
+use crate::readiness::restored::RestoredFile;
 use crate::storage::vote::VoteFile;
 use crate::types::{Membership, Peer, Vote, encode_membership};
 use rand::Rng as _;
@@ -57,6 +58,8 @@ pub fn found_cluster(
     // on.
     log.write(log.trim_missing_records_entry().as_slice())?;
     log.sync()?;
+
+    RestoredFile::new(disk.clone(), dir).write(log.state().appended_records)?;
 
     let last = log.last();
     let id = EntryId { term: last.map_or(0, |last| last.term) + 1, index: last.map_or(0, |last| last.index + 1) };

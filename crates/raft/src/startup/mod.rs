@@ -12,7 +12,8 @@ use crate::pauses::{self, PauseDetector};
 use crate::peer::{Network, Peers};
 use crate::process::ProcessState;
 use crate::propose::proposer::Proposer;
-use crate::readiness::{self, ReadinessFlags};
+use crate::readiness::restored::RestoredFile;
+use crate::readiness::{self, ReadinessFlags, founders};
 use crate::repair::context::StartContext;
 use crate::repair::startup::{LogOpener, RecoveredStorage};
 use crate::repair::tail_lost::{TailLostFile, TailLostMarker};
@@ -85,9 +86,9 @@ impl Node {
         context.addresses.set(config.node_id, &config.rpc_addr);
 
         let opener = log_opener(disk.clone(), &raft_dir, &config, context);
-        let RecoveredStorage { opened, vote, is_tail_lost, repaired } = opener.open().await?;
+        let RecoveredStorage { opened, vote, is_tail_lost, restored_records, repaired } = opener.open().await?;
         report_recovery(&opened);
-        let mut stored = StoredRaftState { vote, last: opened.recovered.last, is_tail_lost };
+        let mut stored = StoredRaftState { vote, last: opened.recovered.last, is_tail_lost, restored_records };
         let sync_latency = SyncLatency::measure(disk.clone(), &raft_dir, config.heartbeat).await;
 
         let stop = opener.context.stop.clone();
@@ -119,6 +120,11 @@ impl Node {
 
         node.spawn_until_stopped("purge", move |node| purge::run(node, snapshot.clone()));
         spawn_tasks(&node);
+        // A start without founders, such as for a look at the records, leaves the wait to a later start.
+        if restored_records.is_some() && node.config().founders.len() > 1 {
+            let file = opener.restored.clone();
+            node.spawn_until_stopped("founders", move |node| founders::remove_when_formed(node, file.clone()));
+        }
         if node.config().tracer.is_on() {
             let calls = Arc::new(tokio::sync::Mutex::new(traced_calls));
             node.spawn_restarting("spans", move |node| crate::telemetry::run(node, calls.clone()));
@@ -140,6 +146,7 @@ fn log_opener(disk: Arc<dyn Disk>, dir: &Path, config: &NodeConfig, context: Sta
         config: log_config(config, owner),
         vote: VoteFile::new(disk.clone(), dir, owner),
         tail_lost: TailLostFile::new(disk.clone(), dir, owner),
+        restored: RestoredFile::new(disk.clone(), dir),
         peers: Peers::new(owner, config.dialer.clone(), context.addresses.clone(), config.peer_timeout()),
         disk,
         dir: dir.to_owned(),
@@ -204,7 +211,7 @@ fn new_raft_group(
         freed: watch::channel(0).0,
         proposer: Proposer::new(config, opener.peers.clone(), server_metrics),
         membership: MembershipState::new(stored.is_empty() && !config.bootstrap),
-        readiness: ReadinessFlags::new(opener.context.was_member),
+        readiness: ReadinessFlags::new(opener.context.was_member, stored.restored_records),
         tail_lost: TailLostMarker::new(opener.tail_lost.clone(), stored.is_tail_lost),
         startup_repaired_entries: repaired,
         process,
@@ -234,6 +241,7 @@ struct StoredRaftState {
     vote: Option<Vote>,
     last: Option<EntryId>,
     is_tail_lost: bool,
+    restored_records: Option<u64>,
 }
 
 impl StoredRaftState {

@@ -22,6 +22,7 @@ use std::sync::Arc;
 #[command(after_help = "\
 Creates the data directory of a new single-node cluster. Records keep their offsets, timestamps and producers. Start
 a node on this directory, then join other nodes with empty data directories. Nodes of the old cluster cannot join.
+With --bootstrap-expect, the new cluster accepts writes once a majority of those nodes has joined.
 Users, passwords and ACLs are restored too, including those that were revoked after the backup.
 
 Use the --until flags for point-in-time recovery: all topics are restored to their state at that point. To undo a

@@ -101,6 +101,7 @@ fn next_steps(dir: &Path, founded: Identity, survivor: &SurvivingNode) -> String
 {dir} holds the first node of the new cluster {cluster_id:032x}, with {records} records.
 
 1. Move this directory to the place of the old one, or set --data-dir, and start the node with its previous settings.
+   It accepts writes once a majority of the nodes in --bootstrap-expect has joined, or at once without this setting.
 2. On each other machine, delete or move away the old data directory, and start the node with its previous settings.
    It joins the new cluster and gets all records. Never start a node with its old data again.
 3. Check the new cluster: seedlog status
