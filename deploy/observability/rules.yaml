@@ -145,6 +145,13 @@ groups:
         annotations:
           summary: Compaction in the cluster {{ $labels.job }} is blocked or cannot keep up
           runbook_url: docs/guides/runbook.md#seedlogcompactionbehind
+      - alert: SeedlogErasureOverdue
+        expr: max without (instance, pod) (seedlog_erasure_overdue_seconds) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster {{ $labels.job }} has not erased its deleted records by their deadline
+          runbook_url: docs/guides/runbook.md#seedlogerasureoverdue
       - alert: SeedlogTransactionOpenLong
         # Flink keeps a transaction open until its next checkpoint. Raise the limit if yours are further apart.
         expr: min without (instance, pod) (seedlog_transaction_oldest_open_seconds) > 600

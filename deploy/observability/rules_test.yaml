@@ -317,6 +317,20 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogCompactionBehind"}' }
 
+  - name: an erasure is overdue for an hour, and then ends
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_erasure_overdue_seconds{instance="a"}', values: 0+60x60 0x10 }
+      - { series: 'seedlog_erasure_overdue_seconds{instance="b"}', values: 0+60x60 0x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogErasureOverdue"}' }
+      - expr: *firing
+        eval_time: 65m
+        exp_samples: []
+
   - name: backups succeed at two nodes in turn, which both restart, and then stop
     interval: 1m
     input_series:

@@ -27,6 +27,7 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     fill_partitions(cluster, prometheus)
     overload_compaction(cluster, prometheus)
     leave_transaction_open(cluster, prometheus)
+    hold_up_erasure(cluster, prometheus, third)
 
     third.kill()
     prometheus.wait_for_alert("SeedlogNodeDown", third)
@@ -67,6 +68,15 @@ def overload_compaction(cluster, prometheus) -> None:
         cluster.seedlog("topic", "set", "table", "--config=max.compaction.lag.ms=1", "--yes")
         prometheus.wait_for_alert("SeedlogCompactionBehind", "seedlog")
     cluster.seedlog("topic", "delete", "table", "--yes")
+
+
+def hold_up_erasure(cluster, prometheus, follower) -> None:
+    """The earlier causes have deleted topics."""
+    follower.kill()
+    cluster.seedlog("cluster", "erasure", "--delay=1s")
+    prometheus.wait_for_alert("SeedlogErasureOverdue", "seedlog")
+    cluster.seedlog("cluster", "erasure", "--delay=never")
+    cluster.start()
 
 
 def kcat_command(cluster) -> list[str]:

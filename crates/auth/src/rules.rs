@@ -11,9 +11,13 @@ use crate::model::{Effect, Model};
 use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, resource_of};
 use crate::roles::Roles;
 use crate::slips::{PolicySlip, find_slips};
+use seedlog_runtime::blocking_in_place;
 use seedlog_state::access::ResourceType;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// A check that evaluates more rules than this, because the index cannot rule them out, leaves the runtime's threads.
+const INLINE_RULES_MAX: usize = 8;
 
 /// Why a model or a policy cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -117,9 +121,16 @@ impl Rules {
         };
         let request = Request { values: [subject, object, action.name()], is_any };
 
+        let candidates = self.index.candidates(request, &self.model.variables);
+        let evaluate = || self.evaluate(request, candidates.positions(self.rules.len()));
+        let has_many = candidates.positions(self.rules.len()).nth(INLINE_RULES_MAX).is_some();
+        if has_many { blocking_in_place(evaluate) } else { evaluate() }
+    }
+
+    fn evaluate(&self, request: Request<'_>, positions: impl Iterator<Item = usize>) -> PolicyVerdict<'_> {
         let effect = self.model.effect;
         let mut allowing = None;
-        for at in self.index.candidates(request, &self.model.variables).positions(self.rules.len()) {
+        for at in positions {
             let rule = &self.rules[at];
             match self.matcher.matches(request, &rule.values) {
                 Ok(false) => {}

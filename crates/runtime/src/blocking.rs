@@ -9,6 +9,17 @@ pub async fn blocking<R: Send + 'static>(f: impl FnOnce() -> R + Send + 'static)
     *result.downcast().expect("the box contains the result of `f`")
 }
 
+/// Runs a long computation of a caller that cannot await. Meanwhile, another thread takes over the runtime's other tasks.
+pub fn blocking_in_place<R>(f: impl FnOnce() -> R) -> R {
+    #[cfg(not(madsim))]
+    if tokio::runtime::Handle::try_current()
+        .is_ok_and(|runtime| runtime.runtime_flavor() == tokio::runtime::RuntimeFlavor::MultiThread)
+    {
+        return tokio::task::block_in_place(f);
+    }
+    f()
+}
+
 /// All callers share these types, so that the runtime's code for a blocking task is compiled only once.
 type BoxedWork = Box<dyn FnOnce() -> BoxedResult + Send>;
 type BoxedResult = Box<dyn std::any::Any + Send>;
@@ -158,5 +169,15 @@ mod tests {
     #[should_panic(expected = "the disk driver went wild")]
     async fn a_panic_on_an_own_thread_comes_through() {
         BlockingThread::start().run(|| panic!("the disk driver went wild")).await
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn other_tasks_run_while_the_only_worker_computes_in_place() {
+        let computing = crate::spawn(async {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            drop(crate::spawn(async move { sender.send(()) }));
+            blocking_in_place(|| receiver.recv_timeout(std::time::Duration::from_secs(60)))
+        });
+        assert_eq!(computing.await.unwrap(), Ok(()));
     }
 }

@@ -41,7 +41,7 @@ mod warnings;
 pub mod watch;
 pub mod watched_files;
 
-pub use blocking::{BlockingThread, blocking};
+pub use blocking::{BlockingThread, blocking, blocking_in_place};
 pub use blocking_limit::blocking_with_permit;
 pub use fair_semaphore::{FairPermit, FairSemaphore};
 pub use lock::{Mutex, RwLock};

@@ -83,7 +83,7 @@ fn check_convertible(generation: &Generation) -> Result<(), Box<Response>> {
         || !generation.present_members().all(is_readable)
     {
         let reason = format!(
-            "the group has classic members with the {protocol_type} strategy {protocol:?}, and only the strategies \
+            "the group has classic members with the {protocol_type:?} strategy {protocol:?}, and only the strategies \
              {CONVERTIBLE_STRATEGIES:?} work beside the consumer protocol; stop those members, or use another group"
         );
         return Err(Response::consumer_error(ErrorCode::GROUP_ID_NOT_FOUND, reason).into());

@@ -46,7 +46,7 @@ pub struct CreateArgs {
 #[command(after_help = "\
 Settings that you omit are unchanged, and `none` removes a limit. Records may be retained slightly longer than
 --max-age, but never expire earlier. --max-bytes never deletes from the active segment (64MiB by default), and
-retains at least half of the given size.
+retains at least the given size.
 
 Asks for confirmation if a new limit would delete records immediately, if you enable compaction for a topic that has
 records, if you add partitions, or if you make a mirrored topic writable; use --yes in scripts.
@@ -293,7 +293,12 @@ fn confirm_permanent_changes(topic: &Topic, change: &TopicChange) -> Result<(), 
     let added = u64::from(change.partitions.unwrap_or(0)).saturating_sub(topic.partitions.len() as u64);
     if added > 0 {
         let what = format!("{} to {name:?}", counted(added, "partition"));
-        confirm_action("add", "changed", &what, "Partitions cannot be removed, and keys may map to other ones.")?;
+        let warning = if topic.is_compacted() {
+            "Partitions cannot be removed. If a key moves, no update or tombstone removes its old value any more."
+        } else {
+            "Partitions cannot be removed, and keys may map to other ones."
+        };
+        confirm_action("add", "changed", &what, warning)?;
     }
     if change.mirror_of.is_some() && !topic.mirror_of.is_empty() {
         let what = format!("the mirrored topic {name:?} writable");
@@ -394,9 +399,9 @@ pub(super) fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u
     let max = change.bytes_max.unwrap_or(stored.bytes_max);
     if max > 0 && max != current_limits.bytes_max {
         let is_lowered = current_limits.bytes_max == 0 || max < current_limits.bytes_max;
-        // The leader trims at segment boundaries, and leaves at least half of the limit.
+        // The leader trims at segment boundaries, and leaves at least the limit.
         let too_large = topic.partitions.iter().filter(|partition| partition.bytes > max);
-        let excess: u64 = too_large.map(|partition| partition.bytes - max / 2).sum();
+        let excess: u64 = too_large.map(|partition| partition.bytes - max).sum();
         if is_lowered && show::is_size_estimated(topic) {
             deleted.push(format!("the oldest records of each partition above {max} bytes (at most {all})"));
         } else if excess > 0 {
@@ -414,7 +419,7 @@ mod tests {
     #[test]
     fn a_size_limit_names_the_most_that_it_deletes() {
         let partition = |bytes| seedlog_client::Partition { next_offset: 1, bytes, ..Default::default() };
-        let topic = Topic { partitions: vec![partition(101), partition(100)], ..Topic::default() };
+        let topic = Topic { partitions: vec![partition(151), partition(100)], ..Topic::default() };
         let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(100), ..Default::default() }, 0);
         assert_eq!(asked.unwrap(), "the oldest records, up to about 51 bytes");
 

@@ -59,6 +59,7 @@ fn build(service: &Service, disk: Option<DiskUse>) -> MetricsPage {
     disk::add(&mut page, node, service.broker_status(), disk);
     topics::add(&mut page, service);
     compaction::add(&mut page, service.broker_status());
+    compaction::add_erasure(&mut page, node);
     groups::add(&mut page, service);
     transactions::add(&mut page, node);
     limits::add(&mut page, service);

@@ -44,7 +44,7 @@ const FROM_THE_START_ON: [(&str, &str); 27] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 69] = [
+const WITH_A_LOG: [(&str, &str); 70] = [
     ("seedlog_backup_success_timestamp_seconds", "gauge"),
     ("seedlog_backup_due_timestamp_seconds", "gauge"),
     ("seedlog_node", "info"),
@@ -79,6 +79,7 @@ const WITH_A_LOG: [(&str, &str); 69] = [
     ("seedlog_compaction_removed_bytes", "counter"),
     ("seedlog_compaction_delay_seconds", "gauge"),
     ("seedlog_compaction_blocked_topics", "gauge"),
+    ("seedlog_erasure_overdue_seconds", "gauge"),
     ("seedlog_transactional_ids", "gauge"),
     ("seedlog_transactions_open", "gauge"),
     ("seedlog_transaction_oldest_open_seconds", "gauge"),
