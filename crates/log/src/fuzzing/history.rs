@@ -7,7 +7,7 @@ use seedlog_state::access::{
     AccessChange, AccessUpdate, Binding, Credential, Mechanism, Operation, Principal, ResourceType, Secret,
 };
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::cleaner::{CompactionSummary, PassEnd, Relocation};
+use seedlog_state::cleaner::{CompactionSummary, ErasureChange, PassEnd, Relocation};
 use seedlog_state::entry::{Append, Conditions, Entry, EntryId, EntryKind};
 use seedlog_state::groups::{
     Committer, Generation, GroupChange, GroupMember, GroupOffset, MemberRow, MemberUpdate, TransactionOffsets,
@@ -79,6 +79,8 @@ impl History {
         self.append(0, Batch::from_iter(["one"]));
         self.run(Command::CountTime { term: 1, ms: 60_000 });
         self.run(Command::SetTopicDefaults([(ConfigKey::MaxMessageBytes, Some("999".into()))].into()));
+        self.run(Command::Erasure(ErasureChange::SetDelay(Some(1000))));
+        self.run(Command::Erasure(ErasureChange::Request));
         let change = TopicChange::default().with(ConfigKey::TimestampType, "LogAppendTime");
         self.run(Command::SetTopic { topic: 0, change });
     }

@@ -209,7 +209,7 @@ fn removed_records_do_not_count_for_a_size_limit() {
     let index = topic.log.reader.next_index() - 1;
     let point =
         |bytes_max| topic.log.reader.trim_point_by_size(&partition, &topic.location(), index, bytes_max).unwrap();
-    assert_eq!([point(partition.kept_bytes), point(200)], [0, 60]);
+    assert_eq!([point(partition.kept_bytes), point(100)], [0, 60]);
 }
 
 #[test]

@@ -225,7 +225,7 @@ async fn a_snapshot_is_the_segment_boundary_below_the_trim_point_and_never_goes_
 
     apply(&mut state_machine, [trim(30, 20)]).await;
     append(&mut store, [trim(30, 20)]).await;
-    let topics = state_machine.shared_state().lock().state.topics.clone();
+    let topics = state_machine.shared_state().read().state.topics.clone();
     let chosen = store.checkpoint_for_trim(&topics, 30).await.unwrap().unwrap();
     state_machine.current_snapshot().advance(chosen);
     state_machine.current_snapshot().advance(Checkpoint::default().into());
@@ -284,6 +284,6 @@ async fn a_backlog_of_committed_entries_waits_without_payloads_and_is_applied_wi
     assert_eq!(waiting_bytes, 0);
 
     apply(&mut state_machine, backlog).await;
-    let applied = AppliedSummary::from(&*state_machine.shared_state().lock());
+    let applied = AppliedSummary::from(&*state_machine.shared_state().read());
     assert_eq!(applied.kept_records, 9);
 }
