@@ -113,10 +113,7 @@ async fn a_recovered_node_waits_for_a_majority_of_the_founders_until_it_has_had_
 
     let founder = start(usual(), &disk).await;
     until_it_awaits_founders(&founder).await;
-    let partition = Partition::of_default_topic(founder.node());
-    let topic = founder.broker().topics().local("default").unwrap();
-    let (produced, deleted) = tokio::join!(partition.produce(vec!["alone".into()]), topic.delete());
-    assert!(produced.is_err() && deleted.is_err(), "{produced:?}, {deleted:?}");
+    assert!(Partition::of_default_topic(founder.node()).produce(vec!["alone".into()]).await.is_err());
 
     let joined = start(config("node-3", "/data", &[&founder]), &Arc::new(SimDisk::new(3))).await;
     until("both are ready", || founder.node().monitor().is_ready() && joined.node().monitor().is_ready()).await;

@@ -53,7 +53,7 @@ async fn a_panic_during_the_removal_of_files_stops_the_node() {
 
     disk.observe(Box::new(|event| assert!(event.operation != "remove" || !event.path.ends_with(FIRST_STORE))));
     // The node may stop before it responds.
-    let _ = partition.trim(20).await;
+    let _ = clock::timeout(SOON, partition.trim(20)).await;
     let reason = clock::timeout(SOON, agent.stopped()).await.expect("it stops by itself");
     assert_eq!(reason, StopReason::Failed("the task `file removal` has panicked".to_owned()));
     agent.shutdown().await;
