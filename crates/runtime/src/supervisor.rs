@@ -66,7 +66,7 @@ pub fn spawn_essential(
     })
 }
 
-/// Reports a panic of `task`, and passes it on. A task in a `JoinSet` needs this; [`spawn`](crate::spawn()) includes it.
+/// Reports a panic of `task`, and passes it on. For the tasks of a `JoinSet`, which [`spawn`] does not start.
 #[track_caller]
 pub fn supervised<T>(task: impl Future<Output = T> + Send + 'static) -> impl Future<Output = T> {
     report_panic(Location::caller(), Box::pin(task))

@@ -1,4 +1,4 @@
-//! What a node does when one of its tasks panics. The simulation catches no panic, and does not have the feature `http`.
+//! What a node does when one of its tasks panics. The simulation, which catches no panic, lacks the feature `http`.
 #![cfg(feature = "http")]
 
 use crate::cluster::{SOON, until};

@@ -193,7 +193,10 @@ impl Node {
         }
 
         // The other entries come from the nodes themselves. A node that has lost entries needs one before it can vote.
-        let deletes_topic = matches!(&draft.decoded, DecodedPayload::Command { command, .. } if matches!(**command, Command::DeleteTopic { .. }));
+        let deletes_topic = match &draft.decoded {
+            DecodedPayload::Command { command, .. } => matches!(**command, Command::DeleteTopic { .. }),
+            _ => false,
+        };
         if (draft.requirements().purpose.is_some() || deletes_topic) && self.awaited_founders().is_some() {
             return Err(ProposeError::NotLeader { leader: None });
         }

@@ -16,8 +16,8 @@ use seedlog_runtime::blocking;
 use std::sync::atomic::Ordering;
 
 impl Node {
-    /// The names of the founders that do not vote yet. `None` once the cluster has accepted a record, or has had as many
-    /// voters as a majority of the founders.
+    /// The names of the founders that do not vote yet. `None` once the cluster has accepted a record, or has had as
+    /// many voters as a majority of the founders.
     pub(crate) fn awaited_founders(&self) -> Option<Vec<String>> {
         let readiness = &self.group.readiness;
         let founders = &self.config().founders;
