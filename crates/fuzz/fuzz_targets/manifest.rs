@@ -1,4 +1,5 @@
 #![no_main]
+use seedlog_fuzz as _;
 use std::sync::LazyLock;
 use tokio::runtime::{Builder, Runtime};
 

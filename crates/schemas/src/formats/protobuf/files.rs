@@ -1,6 +1,7 @@
 //! Turns the text of a Protobuf schema and of its references into descriptors. An import never opens a file or a URL:
 //! it is either a reference in the registry, or one of the standard files that are built in.
 
+use super::copies::without_copies;
 use super::print::print_file;
 use crate::schema::{DecodeError, SchemaSource};
 use base64::Engine as _;
@@ -41,7 +42,7 @@ fn parse_and_print(text: &mut String) -> Result<FileDescriptorProto, DecodeError
 }
 
 fn parse_text(text: &str) -> Result<FileDescriptorProto, DecodeError> {
-    let file = File::from_source("schema.proto", text);
+    let file = File::from_source("schema.proto", &without_copies(text)?);
     file.map(Into::into).map_err(|error| DecodeError::new(format!("{:.200}", error.to_string())))
 }
 

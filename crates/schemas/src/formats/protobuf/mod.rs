@@ -3,6 +3,7 @@
 //! The JSON follows Protobuf's own mapping, except that fields keep the names of the schema, 64-bit integers are
 //! numbers, and fields without presence appear with their default values. Unknown fields and extensions are left out.
 
+mod copies;
 mod files;
 mod print;
 mod read;

@@ -148,3 +148,16 @@ fn huge_lengths_and_counts_are_refused() {
     assert!(decode(&"message M {}".repeat(10_001), b"").unwrap_err().contains("more than 10000 types"));
     assert!(decode(&format!("package {}; message M {{}}", "p".repeat(600)), b"").unwrap_err().contains("a name has"));
 }
+
+#[test]
+fn the_parser_copies_neither_options_nor_long_names() {
+    let options = vec!["(o) = 1"; 100].join(",");
+    let text = format!("message M {{ extensions 100, 101, 102 [{options}]; }}");
+    let files = files::parse_all(&mut SchemaSource { format: SchemaFormat::Protobuf, text, references: Vec::new() });
+    let ranges = files.unwrap().remove(0).message_type.remove(0).extension_range;
+    assert_eq!(ranges.into_iter().flat_map(|range| range.options.unwrap().uninterpreted_option).count(), 100);
+
+    let long_name = vec!["part"; 200].join(" /* ; */ .");
+    let refused = schema(&[], &format!("extend {long_name} {{ optional int32 a = 1; }}")).err().unwrap();
+    assert!(refused.to_string().contains("a name has"), "{refused}");
+}
