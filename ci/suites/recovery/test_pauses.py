@@ -121,6 +121,23 @@ def test_a_join_that_a_follower_has_forwarded_to_a_paused_leader_is_not_carried_
             assert join_error() in COORDINATOR_ERRORS
 
 
+def test_a_leave_that_has_waited_in_a_paused_follower_is_not_carried_out():
+    with SeedlogCluster(3, ["--heartbeat-ms=3000"]) as cluster:
+        leader = cluster.wait_until_ready()
+        follower = next(node for node in cluster.nodes if node is not leader)
+
+        with connect(follower) as member:
+            member.sendall(join_request(1000))
+            joined = after(read_response(member), "range")
+            # The only member is the group's leader, whose id comes first.
+            member_id = joined[2 : 2 + int.from_bytes(joined[:2])].decode()
+            with paused(follower):
+                member.sendall(frame(Api.LEAVE_GROUP, 0, string("workers") + string(member_id)))
+            assert struct.unpack_from(">h", read_response(member), 4)[0] in COORDINATOR_ERRORS
+
+        assert member_id.encode() in cluster.seedlog("group", "describe", "workers", "--output=json")
+
+
 def test_a_pipelined_http_command_behind_a_slow_request_is_not_carried_out():
     with SeedlogCluster(1) as cluster:
         [node] = cluster.nodes

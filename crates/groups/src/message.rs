@@ -116,6 +116,13 @@ impl Request {
         }
     }
 
+    /// Whether the request could undo later work of its member if it arrived late. Only a classic heartbeat cannot: it
+    /// merely extends a session. Under the consumer protocol a member keeps its id when it joins again, and so does a
+    /// static member its instance id.
+    pub fn must_be_fresh(&self) -> bool {
+        !matches!(self, Request::Heartbeat(_))
+    }
+
     /// Sets the owner of the group, in case this request creates it.
     pub fn set_principal(&mut self, principal: Option<PrincipalId>) {
         match self {

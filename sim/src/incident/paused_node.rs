@@ -7,11 +7,11 @@ use madsim::runtime::Handle;
 use madsim::time::sleep;
 use rand::RngExt as _;
 use seedlog_api::v1::PartitionOffset;
-use seedlog_client::kafka::Connection;
 use seedlog_client::kafka::messages::{
-    ByTopic, DeleteRecordsRequest, LATEST, OffsetCommitRequest, OffsetToCommit, ProduceOptions, ProducePartition,
-    ProduceRequest, TrimPoint,
+    ByTopic, ConsumerGroupHeartbeatRequest, DeleteRecordsRequest, JOIN_EPOCH, LATEST, LEAVE_EPOCH, OffsetCommitRequest,
+    OffsetToCommit, ProduceOptions, ProducePartition, ProduceRequest, TrimPoint,
 };
+use seedlog_client::kafka::{Connection, ErrorCode};
 use seedlog_client::{Client, Compression, Dialer, TopicChange};
 use seedlog_runtime::Task;
 use std::time::Duration;
@@ -27,7 +27,43 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
             context.nodes.iter().find(|node| !context.world.is_follower(node.number)).ok_or("no leader")?.clone();
         abandon_commands(&mut context, &leader, &format!("at-leader-{round}")).await?;
     }
+    abandon_leave(&context).await?;
     produce_without_acks(&context).await
+}
+
+/// Under the consumer protocol, a member that leaves and joins again keeps its id.
+async fn abandon_leave(context: &IncidentContext) -> ScriptResult {
+    context.create_topic("subscribed", 1, &[]).await?;
+    let follower = context.follower()?;
+    let mut at_follower = connect(&follower).await?;
+    let (leader, _) = context.world.leader().ok_or("no leader")?;
+    let mut at_leader = Connection::open(&Dialer::default(), &address(0, leader)).await?;
+    let heartbeat = |member_epoch| ConsumerGroupHeartbeatRequest {
+        group: "returning".to_owned(),
+        member_id: "member".to_owned(),
+        member_epoch,
+        ..Default::default()
+    };
+    let join = ConsumerGroupHeartbeatRequest {
+        rebalance_timeout_ms: 60_000,
+        topics: Some(vec!["subscribed".to_owned()]),
+        owned: Some(Vec::new()),
+        ..heartbeat(JOIN_EPOCH)
+    };
+    expect_eq("the result of a join", at_follower.call(&join).await?.error, ErrorCode::NONE)?;
+
+    pause(context, &follower);
+    at_follower.send(&heartbeat(LEAVE_EPOCH)).await?;
+    sleep(Duration::from_millis(1_500)).await;
+    at_leader.call(&heartbeat(LEAVE_EPOCH)).await?;
+    let epoch = at_leader.call(&join).await?.member_epoch;
+    resume(context, &follower);
+
+    drop(at_follower.receive::<ConsumerGroupHeartbeatRequest>().await);
+    let after_leave = at_leader.call(&heartbeat(epoch)).await?.error;
+    expect_eq("the result of a heartbeat after an abandoned leave", after_leave, ErrorCode::NONE)?;
+    sleep(ELECTION_WAIT).await;
+    wait_until_ready(&context.nodes).await
 }
 
 async fn abandon_commands(context: &mut IncidentContext, node: &Node, name: &str) -> ScriptResult {

@@ -43,7 +43,7 @@ pub(super) async fn coordinate_here(
     queue: &CoordinatorQueue,
     request: Request,
 ) -> Result<Response, ReadError> {
-    check_join_is_fresh(node, &request)?;
+    check_is_fresh(node, &request)?;
     let is_join = request.is_join();
     let pending = queue.push(request)?;
     let response = pending.await.map_err(|_| ReadError::NotLeader { leader: None })?;
@@ -55,10 +55,9 @@ pub(super) async fn coordinate_here(
     Ok(response)
 }
 
-/// Refuses a join request that may be stale, because it would start a rebalance or fence the next instance of a static
-/// member.
-pub(super) fn check_join_is_fresh(node: &Node, request: &Request) -> Result<(), ReadError> {
-    if request.is_join() && node.check_request_is_fresh().is_err() {
+/// Refuses a request that may have waited through a pause, because it could undo its member's later work.
+pub(super) fn check_is_fresh(node: &Node, request: &Request) -> Result<(), ReadError> {
+    if request.must_be_fresh() && node.check_request_is_fresh().is_err() {
         return Err(ReadError::NotLeader { leader: None });
     }
     Ok(())

@@ -8,7 +8,7 @@ pub(crate) mod expiry;
 pub(crate) mod forward;
 pub(crate) mod queue;
 
-use coordinator::{check_join_is_fresh, coordinate_here};
+use coordinator::{check_is_fresh, coordinate_here};
 use queue::CoordinatorQueue;
 use seedlog_groups::{Request, Response};
 use seedlog_raft::{AttemptError, KnownLeader, Node, ProposeError, ReadError};
@@ -41,7 +41,7 @@ impl Group<'_> {
 
     async fn attempt(&self, known_leader: KnownLeader, request: &Request) -> Result<Response, AttemptError<ReadError>> {
         let node = self.node;
-        check_join_is_fresh(node, request).map_err(AttemptError::Final)?;
+        check_is_fresh(node, request).map_err(AttemptError::Final)?;
         let result = match &known_leader {
             KnownLeader::ThisNode => coordinate_here(node, self.queue, request.clone()).await,
             KnownLeader::OtherNode(leader) => select! {
