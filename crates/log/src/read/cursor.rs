@@ -175,8 +175,12 @@ impl<'a> Cursor<'a> {
         self.records_left > 0 && self.has_room_for(bytes)
     }
 
-    pub fn into_page(self) -> Result<BatchPage, ReadError> {
+    /// A failure after the first offset only ends the page. The next read then begins with it, and reports it.
+    pub fn into_page(mut self) -> Result<BatchPage, ReadError> {
         let next_offset = self.next_offset;
+        if next_offset > self.request.offsets.start {
+            self.finish();
+        }
         Ok(BatchPage { list: self.into_kept()?.map(|kept| kept.stored).collect(), next_offset })
     }
 

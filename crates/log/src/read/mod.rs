@@ -64,8 +64,8 @@ impl Reader {
     /// At least one partition advances or fails, unless all of them need entries from [`ReadBounds::end_index`] on.
     ///
     /// # Errors
-    /// For each partition: [`ReadError::Trimmed`] or [`ReadError::Purged`] if the segment of a record is gone. Other
-    /// errors name the file and the position.
+    /// For each partition whose first batch cannot be read: [`ReadError::Trimmed`] or [`ReadError::Purged`] if its
+    /// segment is gone. Other errors name the file and the position.
     pub fn read_partitions(
         &self,
         requests: &[ReadRequest],

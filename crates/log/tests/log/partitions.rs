@@ -210,6 +210,34 @@ fn damage_in_a_deleted_record_of_an_extent_neither_hides_the_others_nor_stops_th
 }
 
 #[test]
+fn a_read_fails_only_at_the_damaged_offset() {
+    for is_relocated in [false, true] {
+        let (disk, mut log) = two_topics();
+        for value in ["damaged", "sound"] {
+            write(&mut log, EntryKind::Records, Append { partition: THIN, ..vec![value.into()].into() }.encode());
+        }
+        let until = log.reader.next_index();
+        write(&mut log, EntryKind::Command, Command::Trim(vec![(0, 56)]).encode());
+        for _ in 0..20 {
+            write(&mut log, EntryKind::Command, Command::CountTime { term: 1, ms: 1 }.encode());
+        }
+        if is_relocated {
+            relocate(&mut log, until, 1 << 20);
+        }
+        for store in stores(&disk) {
+            let bytes = disk.cached_bytes(&store).unwrap();
+            if let Some(position) = bytes.windows(7).position(|it| it == b"damaged") {
+                disk.open(&store, OpenMode::ReadWrite).unwrap().write_all_at(b"?", position as u64).unwrap();
+            }
+        }
+
+        let location = log.writer.state().topics.location(THIN);
+        let count = |from| log.reader.values(location.clone(), from, 6, 9, usize::MAX).map(|read| read.len()).ok();
+        assert_eq!([0, 4, 5].map(count), [Some(4), None, Some(1)], "relocated: {is_relocated}");
+    }
+}
+
+#[test]
 fn damage_in_a_relocation_is_no_torn_tail_once_the_old_segment_is_gone() {
     let (disk, mut log) = two_topics();
     write(&mut log, EntryKind::Records, Append { partition: THIN, ..vec!["the only copy".into()].into() }.encode());

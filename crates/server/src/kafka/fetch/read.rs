@@ -8,6 +8,7 @@ use crate::open::TargetPartition;
 use crate::read::{ReadLimits, record_count_from};
 use seedlog_auth::Permission;
 use seedlog_broker::{PartitionSlice, ReadView, SliceOutcome};
+use seedlog_kafka::ErrorCode;
 use seedlog_log::{BatchPage, StoredBatch};
 use seedlog_records::{Batch, HEADER_BYTES};
 use seedlog_runtime::clock;
@@ -173,6 +174,8 @@ impl FetchRead<'_> {
             };
             match page {
                 Ok(page) => has_advanced |= self.add_page(cursor, page),
+                // The client gets the records before the failure, and the error with its next fetch.
+                Err(_) if cursor.next > cursor.requested_offset => cursor.bytes_left = 0,
                 Err(error) => *part = Err(error),
             }
         }
@@ -221,7 +224,15 @@ impl FetchRead<'_> {
 
         let limits = self.limits_of(cursor);
         let memory_of = batch_memory(&self.view.timestamp_types(cursor.partition.id));
-        let read = self.handler.batches(&reader, cursor.next, limits, memory_of).await?;
+        let read = self.handler.batches(&reader, cursor.next, limits, memory_of).await.map_err(|error| {
+            // Clients retry a storage error forever, and do not tell their application.
+            let is_beyond_repair = self.handler.service.monitor().live_repairs().abandoned > 0;
+            if is_beyond_repair {
+                error.replace_code(ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::CORRUPT_MESSAGE)
+            } else {
+                error
+            }
+        })?;
         cursor.partition = read.partition;
         Ok(BatchPage { list: read.batches, next_offset: read.next_offset })
     }
