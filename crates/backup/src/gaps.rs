@@ -3,11 +3,15 @@
 //! If the cluster purges a segment before a backup has copied it, the backup has a gap. Records of that segment that
 //! were still live reappear in later relocation entries, which fill the gap. The remaining records are missed.
 
+use crate::error::Error;
+use crate::manifest::Manifest;
 use crate::offsets::{PartitionRange, next_offset};
+use crate::target::Target;
 use seedlog_state::Outcome;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// A range of offsets whose records have not appeared in the backup so far.
 struct Gap {
@@ -41,8 +45,13 @@ impl GapTracker {
 
     /// If `outcome` is that of a relocation, removes the relocated offsets from the gaps.
     pub fn fill(&mut self, outcome: &Outcome) {
-        let Outcome::Relocated { partition, offsets: filled, .. } = outcome else { return };
-        let Some(unfilled) = self.unfilled.get_mut(partition) else { return };
+        if let Outcome::Relocated { partition, offsets, .. } = outcome {
+            self.fill_offsets(*partition, offsets);
+        }
+    }
+
+    fn fill_offsets(&mut self, partition: PartitionId, filled: &Range<u64>) {
+        let Some(unfilled) = self.unfilled.get_mut(&partition) else { return };
 
         for Gap { offsets, is_missed } in std::mem::take(unfilled) {
             let gap = &offsets.range;
@@ -68,4 +77,27 @@ impl GapTracker {
         let missed = self.unfilled.values().flatten().filter(|gap| gap.is_missed);
         (self.missed_records, missed.map(|gap| gap.offsets.clone()).collect())
     }
+}
+
+/// The records that were appended after the last backup in `previous`, and deleted before the first one in `next`, as in
+/// [`GapTracker::missed`]. None are missed if `previous` has no finished backup of the same cluster.
+///
+/// # Errors
+/// If a file cannot be read, or `next` has no finished backup.
+pub async fn missed_between(previous: &mut Target, next: &mut Target) -> Result<(u64, Vec<PartitionRange>), Error> {
+    let (later, _) = Manifest::read_finished(next).await?;
+    let earlier = Manifest::read(previous).await?.filter(|earlier| earlier.cluster_id == later.cluster_id);
+    let last_earlier = earlier.and_then(|it| it.chunks[..it.finished?.chunks].last().cloned());
+
+    let mut gaps = GapTracker::default();
+    if let (Some(last_earlier), Some(first), Some(last)) = (last_earlier, later.chunks.first(), later.chunks.last())
+        && last_earlier.after.records < first.before.records
+    {
+        gaps.add(&last_earlier.read(previous).await?.after, &first.read(next).await?.before);
+        // A finished backup has all records that were live at its end.
+        for partition in last.read(next).await?.after.state.topics.partitions() {
+            gaps.fill_offsets(partition.id, &(partition.first_offset..partition.next_offset));
+        }
+    }
+    Ok(gaps.missed())
 }

@@ -26,6 +26,7 @@ mod until;
 mod verify;
 
 pub use error::Error;
+pub use gaps::missed_between;
 pub use offsets::PartitionRange;
 pub use restore::{RestorePlan, RestoreSummary, plan};
 pub use take::{BackupSummary, take};

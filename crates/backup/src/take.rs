@@ -32,6 +32,8 @@ pub struct BackupSummary {
     pub missed: Vec<PartitionRange>,
     /// Whether the backup has all records that were acknowledged before it began. Otherwise the node found no leader.
     pub is_confirmed: bool,
+    /// Whether the target had no finished backup before.
+    pub is_first: bool,
 }
 
 /// Copies the node's new entries to `target`. Calls `progress` with the index that the backup has reached and the index
@@ -42,8 +44,9 @@ pub struct BackupSummary {
 pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<BackupSummary, Error> {
     target.lock().await?;
     let found = Manifest::read_checked(target).await?;
-    let is_first = found.is_none();
+    let is_new_target = found.is_none();
     let manifest = found.unwrap_or_default();
+    let is_first = manifest.finished.is_none();
 
     let mut last_entry = None;
     let mut after = Checkpoint::default();
@@ -67,7 +70,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     }
 
     let manifest = Manifest { cluster_id, raft_group: RAFT_GROUP, ..manifest };
-    if is_first {
+    if is_new_target {
         // Write the manifest before the first chunk, so that chunks without a manifest always mean that it was lost.
         manifest.write(target).await?;
     }
@@ -108,6 +111,7 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
         missed_records,
         missed,
         is_confirmed: confirmed,
+        is_first,
     })
 }
 

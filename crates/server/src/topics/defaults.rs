@@ -30,6 +30,10 @@ impl Service {
             return Err(ApiError::InvalidConfig { what });
         }
         match self.check_config(key, change)? {
+            ConfigChange::Set(value) if key == ConfigKey::MaxMessageBytes && value == "0" => {
+                let what = "a default max.message.bytes of 0 would refuse every record; remove the default instead";
+                Err(ApiError::InvalidConfig { what: what.to_owned() })
+            }
             ConfigChange::Set(value) => Ok(Some(value)),
             _ => Ok(None),
         }

@@ -12,12 +12,16 @@ use crate::moment::Age;
 use crate::output::{self, Output};
 use crate::permissions;
 use clap::Args;
-use seedlog_backup::{BackupSummary, Error, Target, take};
+use jiff::Timestamp;
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use seedlog_backup::{BackupSummary, Error, Target, missed_between, take};
 use seedlog_log::DataDir;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
 use std::path::Path;
+use std::process::ExitCode;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -38,7 +42,7 @@ pub struct BackupArgs {
     pub target: String,
 
     /// For scheduled backups: report the result to the node, so that the alert SeedlogBackupTooOld fires if none has
-    /// succeeded for this long, such as 1h
+    /// succeeded without a gap for this long, such as 1h
     #[arg(long, value_name = "TIME")]
     pub alert_after: Option<Age>,
 
@@ -46,20 +50,43 @@ pub struct BackupArgs {
     pub connection: Connection,
 }
 
+/// The targets of this month and of the one before. They are the same without `{month}`.
+struct Locations {
+    current: String,
+    previous: String,
+}
+
+/// A backup that has reached its target.
+struct CreatedBackup {
+    exit_code: ExitCode,
+    has_gap: bool,
+}
+
 pub async fn run(args: BackupArgs, format: Output) -> Exit {
-    let location = args.target.replace("{month}", &clock::format_timestamp(clock::wall_ms())[.."2027-01".len()]);
+    let locations = Locations::at(&args.target, clock::wall_ms());
     let Some(Age(age_ms_max)) = args.alert_after else {
-        let target = open_target(&location)?;
-        return create(target, &location, &connect::node(&args.connection).await?, format).await;
+        let target = open_target(&locations.current)?;
+        return Ok(create(target, &locations, &connect::node(&args.connection).await?, format).await?.exit_code);
     };
 
     // The node also learns of a target that cannot be opened.
     let node = connect::node(&args.connection).await?;
-    let created = async { create(open_target(&location)?, &location, &node, format).await }.await;
-    if let Err(error) = node.client.report_backup(created.is_ok(), age_ms_max).await {
+    let created = async { create(open_target(&locations.current)?, &locations, &node, format).await }.await;
+    let has_succeeded = created.as_ref().is_ok_and(|created| !created.has_gap);
+    if let Err(error) = node.client.report_backup(has_succeeded, age_ms_max).await {
         tracing::warn!("cannot report the result to {}, so its metrics lack it: {error}", node.addr);
     }
-    created
+    // A gap does not change the exit code. A scheduler would run the command again, which would then report a success.
+    Ok(created?.exit_code)
+}
+
+impl Locations {
+    fn at(pattern: &str, now_ms: u64) -> Locations {
+        let now = Timestamp::from_millisecond(now_ms.cast_signed()).unwrap_or_default();
+        let first_day = TimeZone::UTC.to_datetime(now).date().first_of_month();
+        let of = |day: Date| pattern.replace("{month}", &day.strftime("%Y-%m").to_string());
+        Locations { current: of(first_day), previous: of(first_day.yesterday().unwrap_or(first_day)) }
+    }
 }
 
 fn open_target(location: &str) -> Result<Target, Failure> {
@@ -72,7 +99,12 @@ fn open_target(location: &str) -> Result<Target, Failure> {
     Ok(target)
 }
 
-async fn create(mut target: Target, location: &str, node: &RespondingNode, format: Output) -> Exit {
+async fn create(
+    mut target: Target,
+    locations: &Locations,
+    node: &RespondingNode,
+    format: Output,
+) -> Result<CreatedBackup, Failure> {
     let RespondingNode { addr, client, .. } = node;
     let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, client, |done, all| {
@@ -86,12 +118,29 @@ async fn create(mut target: Target, location: &str, node: &RespondingNode, forma
     })?;
     bar.finish_and_clear();
 
-    let BackupSummary { cluster_id, topics, new_records, new_bytes, missed_records, missed, is_confirmed } = taken;
+    let BackupSummary {
+        cluster_id,
+        topics,
+        new_records,
+        new_bytes,
+        mut missed_records,
+        mut missed,
+        is_confirmed,
+        is_first,
+    } = taken;
+    if is_first && is_confirmed && locations.previous != locations.current {
+        let between = missed_between(&mut parse_target(&locations.previous)?, &mut target).await;
+        let (records, ranges) = between.map_err(|error| {
+            Failure::new(format!("the backup is written, but may have a gap after that of the last month: {error}"))
+        })?;
+        missed_records += records;
+        missed.extend(ranges);
+    }
     if missed_records > 0 {
         report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
     }
 
-    if let Some(readable) = permissions::open_to_others(Path::new(location)) {
+    if let Some(readable) = permissions::open_to_others(Path::new(&locations.current)) {
         eprintln!("seedlog: {}; {}", readable.what, readable.advice);
     }
 
@@ -106,13 +155,13 @@ async fn create(mut target: Target, location: &str, node: &RespondingNode, forma
     });
 
     let text = format!("new records in the backup: {new_records}; topics: {}\n", topics.len());
-    let done = output::change(format, &as_json, &text)?;
+    let exit_code = output::change(format, &as_json, &text)?;
     if !is_confirmed {
         return Err(Failure::new(format!(
             "{addr} has no leader, so the backup may lack acknowledged records; try another node"
         )));
     }
-    Ok(done)
+    Ok(CreatedBackup { exit_code, has_gap: missed_records > 0 })
 }
 
 fn is_bucket(target: &str) -> bool {

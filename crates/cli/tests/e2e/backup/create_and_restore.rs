@@ -460,3 +460,34 @@ fn only_a_scheduled_backup_shows_in_the_metrics_and_each_month_has_its_own() {
     let succeeded_at = jiff::Timestamp::from_second(metric("success_timestamp") as i64).unwrap();
     verify(&scratch.path(&succeeded_at.strftime("%Y-%m").to_string()));
 }
+
+#[test]
+fn a_backup_with_a_gap_is_no_success_also_if_it_is_the_first_of_a_month() {
+    let scratch = Scratch::new();
+    let node = Node::start_with(&["--segment-bytes-max=4KiB"]);
+    let succeeded_at = || {
+        let page = node.curl("GET", "/metrics", "").body;
+        page.lines().find(|line| line.starts_with("seedlog_backup_success_timestamp_seconds")).unwrap().to_owned()
+    };
+    let missed_records = || {
+        let create = ["backup", "create", &scratch.path("{month}"), "--alert-after=1h", "--output=json"];
+        let output = must(&[&create[..], &["--addr", &node.rpc]].concat(), b"");
+        serde_json::from_slice::<Value>(&output).unwrap()["missed_records"].as_u64().unwrap()
+    };
+    let write_and_delete = || {
+        for _ in 0..3 {
+            must(&["produce", "-z", "none", "--addr", &node.rpc], &[b'x'; 5000]);
+        }
+        must(&["topic", "empty", "default", "--yes", "--addr", &node.rpc], b"");
+    };
+    let never = succeeded_at();
+
+    let last_month = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date().first_of_month().yesterday();
+    backup(&scratch.path(&last_month.unwrap().strftime("%Y-%m").to_string()), &node.rpc);
+    for _ in 0..2 {
+        write_and_delete();
+        assert_eq!((missed_records(), succeeded_at()), (3, never.clone()));
+    }
+    assert_eq!(missed_records(), 0);
+    assert_ne!(succeeded_at(), never);
+}

@@ -229,3 +229,11 @@ fn empty_deletes_the_records_of_all_partitions_that_the_user_was_asked_about() {
     user.must("topic empty t --yes");
     assert_eq!(user.must("consume t"), "");
 }
+
+#[test]
+fn a_default_that_would_refuse_every_record_is_refused() {
+    let node = Node::start_with(&[]);
+    let refused = run(&["topic", "defaults", "--max-message-bytes", "0", "--yes", "--addr", &node.rpc], b"");
+    assert!(text(&refused.stderr).contains("would refuse every record"), "{refused:?}");
+    must(&["produce", "-m", "accepted", "--addr", &node.rpc], b"");
+}
