@@ -7,7 +7,7 @@ use crate::status::BrokerStatus;
 use crate::topics::{self, Topics};
 use crate::transactions::Transaction;
 use crate::{cleaner, housekeeping};
-use seedlog_raft::{CoordinatorHandler, Node};
+use seedlog_raft::{CoordinatorHandler, Node, Requester};
 use seedlog_runtime::ResourceOwner;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::Services;
@@ -75,6 +75,12 @@ impl Broker {
     #[must_use]
     pub fn on_behalf_of(self, owner: ResourceOwner) -> Broker {
         Broker { node: self.node.on_behalf_of(owner), ..self }
+    }
+
+    /// Returns a handle whose destructive actions name `requester` in the log.
+    #[must_use]
+    pub fn requested_by(self, requester: Requester) -> Broker {
+        Broker { node: self.node.requested_by(requester), ..self }
     }
 
     pub fn node(&self) -> &Node {

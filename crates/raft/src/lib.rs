@@ -37,6 +37,7 @@
 //! - `readiness/` determines whether clients can use the node.
 //! - `monitor/` reports the node's status, and `telemetry/` records metrics and traces.
 
+mod audit;
 mod backup;
 mod bookmarks;
 mod config;
@@ -61,6 +62,7 @@ mod storage;
 mod telemetry;
 mod types;
 
+pub use audit::Requester;
 pub use backup::BackupPart;
 pub use config::{HEARTBEAT_MS, NodeConfig};
 pub use error::{ChangeError, LeaderHint, ProposeError, ReadError, StartError, StoppedBeforeReady};

@@ -1,6 +1,7 @@
 //! [`Node`], the handle to a running Raft node, with its accessors and its shutdown. `startup/` creates it, and most
 //! other modules of this crate add methods to it.
 
+use crate::audit::Requester;
 use crate::config::NodeConfig;
 use crate::membership::MembershipState;
 use crate::peer::Peers;
@@ -46,6 +47,8 @@ pub struct Node {
     pub(crate) owner: ResourceOwner,
     /// See [`Node::with_principal`].
     pub(crate) principal: Option<PrincipalId>,
+    /// See [`Node::requested_by`].
+    pub(crate) requester: Option<Arc<Requester>>,
 }
 
 // Both traits would be derived, but the compiler would walk all types of openraft again for each future that holds a
@@ -56,8 +59,10 @@ unsafe impl Send for Node {}
 unsafe impl Sync for Node {}
 
 #[expect(dead_code, reason = "a check at compile time")]
-fn fields_are_send_and_sync(Node { group, request_received_at, owner, principal }: Node) -> impl Send + Sync {
-    (group, request_received_at, owner, principal)
+fn fields_are_send_and_sync(
+    Node { group, request_received_at, owner, principal, requester }: Node,
+) -> impl Send + Sync {
+    (group, request_received_at, owner, principal, requester)
 }
 
 /// This node's part of the Raft group.

@@ -1,6 +1,7 @@
 //! The parts of a node that exist once per process. They are kept apart from the state of the Raft group in `node.rs`,
 //! because several groups would share them. At present, a node has only one group.
 
+use crate::audit::RecentCommitters;
 use crate::config::NodeConfig;
 use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
@@ -31,4 +32,5 @@ pub(crate) struct ProcessState {
     pub counters: RepairCounters,
     pub ended_calls: EndedCallQueue,
     pub traffic_source: OnceLock<TrafficSource>,
+    pub recent_committers: RecentCommitters,
 }

@@ -3,6 +3,7 @@
 
 use super::joint::joint_membership;
 use super::replace::voters;
+use crate::audit::DestructiveAction;
 use crate::error::ChangeError;
 use crate::leader::{AttemptError, KnownLeader};
 use crate::membership::Membership;
@@ -99,8 +100,14 @@ impl Membership {
 
     /// Asks the leader for a change. Tries again as long as it is certain that no node has made the change.
     pub(crate) fn ask_leader(&self, change: Change) -> BoxFuture<'_, Result<(), ChangeError>> {
-        let attempt = move |known_leader| self.attempt_change(known_leader, change.clone());
-        Box::pin(self.node.call_leader(clock::now() + TRANSFER_TIMEOUT, attempt))
+        Box::pin(async move {
+            let actions = self.node.audit(vec![DestructiveAction::of_change(&change, &self.node)]);
+            let attempt = |known_leader| self.attempt_change(known_leader, change.clone());
+            let changed = self.node.call_leader(clock::now() + TRANSFER_TIMEOUT, attempt).await;
+            actions
+                .end(&changed, |error| !matches!(error, ChangeError::Unknown { .. } | ChangeError::OtherLeads { .. }));
+            changed
+        })
     }
 
     async fn attempt_change(&self, known_leader: KnownLeader, change: Change) -> Result<(), AttemptError<ChangeError>> {

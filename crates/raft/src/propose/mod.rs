@@ -83,17 +83,21 @@ impl Node {
     /// As [`Node::submit_command`], but also returns the entry's term and a bookmark that covers it.
     pub fn commit_command(&self, command: Command) -> BoxFuture<'_, ProposeResult> {
         Box::pin(async move {
+            let actions = self.audit_command(&command);
             let draft = self.draft_command(command);
             let applied = self.commit_entry(None, &draft).await;
-            if applied.is_err() && self.check_fresh(&draft).is_err() {
+            let is_stale = applied.is_err() && self.check_fresh(&draft).is_err();
+            let applied = applied.and_then(|applied| match applied.outcome {
+                Outcome::Refused(refusal) => Err(refusal.into()),
+                _ => Ok(applied),
+            });
+            actions.end(&applied, |error| !matches!(error, ProposeError::Unknown { .. }));
+
+            if is_stale {
                 // Some clients retry only a few times. Their next attempt must not look stale, too.
                 self.monitor().recovered_from_pause().await;
             }
-            let applied = applied?;
-            match applied.outcome {
-                Outcome::Refused(refusal) => Err(refusal.into()),
-                _ => Ok(applied),
-            }
+            applied
         })
     }
 

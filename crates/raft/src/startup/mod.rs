@@ -115,8 +115,13 @@ impl Node {
         let (ended_calls, traced_calls) = EndedCallQueue::new(config.tracer.clone());
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
         let group = new_raft_group(process, raft, storage, &opener, &stored, repaired);
-        let node =
-            Node { group: Arc::new(group), request_received_at: None, owner: ResourceOwner::ThisNode, principal: None };
+        let node = Node {
+            group: Arc::new(group),
+            request_received_at: None,
+            owner: ResourceOwner::ThisNode,
+            principal: None,
+            requester: None,
+        };
 
         node.spawn_until_stopped("purge", move |node| purge::run(node, snapshot.clone()));
         spawn_tasks(&node);
@@ -185,6 +190,7 @@ fn new_process(
         counters: context.counters.clone(),
         ended_calls,
         traffic_source: Default::default(),
+        recent_committers: Default::default(),
         config,
     }
 }

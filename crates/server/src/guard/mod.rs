@@ -58,7 +58,9 @@ impl GuardedBroker {
     pub fn for_request(&self, caller: &Caller) -> RequestBroker {
         let received_at = caller.received_at.unwrap_or_else(clock::now);
         let principal = caller.identity.as_ref().map(|identity| PrincipalId::of(&identity.subject));
-        RequestBroker(self.broker.for_request(received_at).on_behalf_of(caller.owner()).with_principal(principal))
+        let requester = seedlog_raft::Requester { identity: caller.identity.clone(), address: caller.address };
+        let broker = self.broker.for_request(received_at).on_behalf_of(caller.owner());
+        RequestBroker(broker.with_principal(principal).requested_by(requester))
     }
 
     /// As [`GuardedBroker::for_request`], for a produce stream. Its requests are never refused as stale, and create no

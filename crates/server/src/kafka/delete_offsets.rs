@@ -56,7 +56,6 @@ async fn delete_offsets(
             KafkaError::of_group(&handler.service, error, &request.group)
                 .replace_code(ErrorCode::ILLEGAL_GENERATION, ErrorCode::COORDINATOR_NOT_AVAILABLE)
         })?;
-        tracing::info!(group = request.group, "a client has deleted offsets of a group");
     }
     Ok(results)
 }

@@ -1,7 +1,6 @@
 //! The calls of `log.v1.AdminService` that erase deleted records from the disks.
 
 use crate::error::malformed;
-use crate::guard::address_of;
 use crate::native::servers::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
@@ -78,9 +77,6 @@ impl Service {
     }
 
     async fn change_erasures(&self, node: &Node, change: ErasureChange) -> Result<(), ApiError> {
-        node.submit_command(Command::Erasure(change)).await.map_err(|error| self.propose_error(error, ""))?;
-        let subject = self.caller().identity.as_ref().map(|identity| identity.subject.as_str());
-        tracing::info!(target: "audit", subject, address = %address_of(self.caller()), ?change, "erasure changed");
-        Ok(())
+        node.submit_command(Command::Erasure(change)).await.map(drop).map_err(|error| self.propose_error(error, ""))
     }
 }

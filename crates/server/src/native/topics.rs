@@ -139,7 +139,6 @@ impl Service {
     pub async fn delete_topic(&self, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
         let topic = self.open(Permission::DELETE, &request.topic)?.topic(request.topic_id).await?;
         let deleted = topic.delete().await.map_err(|error| self.propose_error(error, &request.topic))?;
-        tracing::info!(topic = request.topic, "a client has deleted a topic");
         Ok(DeleteTopicResponse { topic: Some(topic_message(deleted)) })
     }
 
@@ -173,7 +172,7 @@ impl Service {
         Err(ApiError::TopicRefused { what })
     }
 
-    /// Trims a partition and returns its new first offset. Logs the offsets that an operator needs for a restore.
+    /// Trims a partition and returns its new first offset.
     pub(crate) async fn trim_partition(
         &self,
         topic: &str,
@@ -181,14 +180,7 @@ impl Service {
         offset: u64,
     ) -> Result<u64, ApiError> {
         self.check_no_open_transaction_before(target, offset).await?;
-
-        let (before, next_offset) = target.partition.range();
-        let first_offset = target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))?;
-        if offset > before {
-            let partition = target.number;
-            tracing::info!(topic, partition, first_offset, next_offset, "a client has trimmed a partition");
-        }
-        Ok(first_offset)
+        target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))
     }
 
     /// For mirrors: moves the end of a partition forward, and deletes all its records.

@@ -65,10 +65,7 @@ impl Service {
         let AbortTransactionRequest { transactional_id, index } = request;
         let transaction = self.open_transaction(Permission::ABORT_TRANSACTION, &transactional_id)?;
         match transaction.change(TransactionChange::Expire { index }).await {
-            Ok(_) => {
-                tracing::info!(transactional_id, "a client has aborted a transaction");
-                Ok(AbortTransactionResponse {})
-            }
+            Ok(_) => Ok(AbortTransactionResponse {}),
             Err(ProposeError::Refused(Refusal::Transaction(BadTransaction::NotOpen))) => {
                 let what = format!("this transaction of {transactional_id:?} is not open; it may have committed");
                 Err(ApiError::UnknownTransaction { what })

@@ -1,7 +1,6 @@
 //! Reads and changes the cluster's defaults for topic settings, for all APIs.
 
 use super::configs::key_named;
-use crate::guard::address_of;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -39,21 +38,13 @@ impl Service {
         }
     }
 
-    /// Commits checked changes, and writes them to the audit log.
+    /// Commits checked changes.
     pub(crate) async fn change_defaults(&self, changes: DefaultChanges) -> Result<(), ApiError> {
         let node = self.open_cluster_for(Permission::ALTER_CONFIGS)?.node();
         // The feature level may just have been raised.
         self.confirm().await?;
-        let command = Command::SetTopicDefaults(changes.clone());
-        node.submit_command(command).await.map_err(|error| self.propose_error(error, ""))?;
-
-        let subject = self.caller().identity.as_ref().map(|identity| identity.subject.as_str());
-        let address = address_of(self.caller());
-        for (key, value) in changes {
-            let setting = key.definition().name;
-            tracing::info!(target: "audit", subject, %address, setting, value, "topic default changed");
-        }
-        Ok(())
+        let changed = node.submit_command(Command::SetTopicDefaults(changes)).await;
+        changed.map(drop).map_err(|error| self.propose_error(error, ""))
     }
 
     pub(crate) async fn get_topic_defaults(

@@ -1,6 +1,7 @@
 //! Logs, metrics, traces and debug bundles.
 
 mod activity;
+mod audit_log;
 mod client_text;
 mod cluster_events;
 mod debug_bundle;

@@ -213,7 +213,6 @@ impl Service {
             None => group.delete().await,
         };
         deleted.map_err(|error| self.propose_error(error, &request.group))?;
-        tracing::info!(group = request.group, topic = request.topic, "a client has deleted the offsets of a group");
         Ok(DeleteGroupResponse {})
     }
 }
