@@ -6,7 +6,6 @@ use seedlog_runtime::watched_files::{UnreadableFile, WatchedFiles};
 use seedlog_runtime::{supervisor, watch};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::sync::Mutex;
 
 /// Why the key file cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,18 +25,15 @@ pub async fn watch_gossip_keys(disk: Arc<dyn Disk>, path: PathBuf) -> Result<wat
     let (file, contents) = WatchedFiles::open(disk, vec![path.clone()]).await?;
     let (sender, keys) = watch::channel(parse(&path, &contents)?);
 
-    let file = Arc::new(Mutex::new(file));
-    supervisor::spawn_restarting("gossip key reload", move || {
-        reload_on_change(file.clone(), path.clone(), sender.clone())
-    });
+    supervisor::spawn_restarting_with("gossip key reload", (file, path, sender), reload_on_change);
     Ok(keys)
 }
 
-async fn reload_on_change(file: Arc<Mutex<WatchedFiles>>, path: PathBuf, sender: watch::Sender<Keys>) {
-    let mut file = file.lock().await;
+async fn reload_on_change(mut kept: supervisor::KeptState<(WatchedFiles, PathBuf, watch::Sender<Keys>)>) {
+    let (file, path, sender) = &mut *kept;
     loop {
         let contents = file.changed().await.map_err(BadKeyFile::from);
-        let keys = contents.and_then(|contents| parse(&path, &contents));
+        let keys = contents.and_then(|contents| parse(path, &contents));
         file.note_rejection(keys.as_ref().err());
         match keys {
             Ok(keys) => sender.send(keys),

@@ -3,6 +3,7 @@
 use crate::acl::{Acl, WeakAcl};
 use crate::rules::BadPolicy;
 use seedlog_runtime::disk::Disk;
+use seedlog_runtime::supervisor::{KeptState, spawn_restarting_with};
 use seedlog_runtime::watched_files::{UnreadableFile, WatchedFiles};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ impl Acl {
         let acl = acl.map_err(|error| files.error_with_path(error))?;
         files.log_slips(&acl);
 
-        drop(seedlog_runtime::spawn(reload_on_change(acl.downgrade(), files, watched)));
+        spawn_restarting_with("policy reload", (acl.downgrade(), files, watched), reload_on_change);
         Ok(acl)
     }
 }
@@ -55,7 +56,8 @@ impl PolicyFiles {
     }
 }
 
-async fn reload_on_change(acl: WeakAcl, files: PolicyFiles, mut watched: WatchedFiles) {
+async fn reload_on_change(mut kept: KeptState<(WeakAcl, PolicyFiles, WatchedFiles)>) {
+    let (acl, files, watched) = &mut *kept;
     loop {
         let read = watched.changed().await;
         let Some(acl) = acl.upgrade() else { return };

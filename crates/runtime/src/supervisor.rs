@@ -18,6 +18,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, Location};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Keeps a task that panics each time from using up the CPU and flooding the log.
@@ -26,6 +27,8 @@ pub const RESTART_PAUSE: Duration = Duration::from_secs(5);
 static PANIC_COUNTS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 
 type PanicPayload = Box<dyn Any + Send>;
+/// The state of a task that [`spawn_restarting_with`] has started.
+pub type KeptState<S> = tokio::sync::OwnedMutexGuard<S>;
 
 /// How often each task of this process has panicked. A task without a name appears under the line that started it.
 pub fn panic_counts() -> BTreeMap<String, u64> {
@@ -38,6 +41,19 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     spawn_restarting_boxed(name, Box::new(move || Box::pin(start())))
+}
+
+/// As [`spawn_restarting`], for a task that keeps `state` across its restarts, such as the receiver of a channel.
+pub fn spawn_restarting_with<S: Send + 'static, F>(
+    name: &'static str,
+    state: S,
+    start: fn(KeptState<S>) -> F,
+) -> JoinHandle<()>
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let state = Arc::new(tokio::sync::Mutex::new(state));
+    spawn_restarting(name, move || start(state.clone().try_lock_owned().expect("the previous run has ended")))
 }
 
 fn spawn_restarting_boxed(
@@ -106,10 +122,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_restarting_task_runs_again_after_a_panic_and_not_after_its_end() {
-        let mut runs = 0;
-        let task = spawn_restarting("flaky", move || {
-            runs += 1;
-            async move { assert_eq!(runs, 2) }
+        let task = spawn_restarting_with("flaky", 0, async |mut runs| {
+            *runs += 1;
+            assert_eq!(*runs, 2);
         });
         task.await.unwrap();
         assert_eq!(panic_counts()["flaky"], 1);

@@ -4,7 +4,8 @@ use crate::debug_files::{DebugFile, SpanLine};
 use crate::otlp::{Collector, Endpoint};
 use crate::span::Span;
 use crate::tracer::Tracer;
-use seedlog_runtime::{JoinHandle, clock, select, spawn};
+use seedlog_runtime::supervisor::{KeptState, spawn_restarting_with};
+use seedlog_runtime::{JoinHandle, clock, select};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -32,7 +33,7 @@ impl Exporter {
     /// `spans` is the receiver that came with the tracer.
     pub fn start(tracer: Tracer, spans: mpsc::Receiver<Vec<Span>>, targets: ExportTargets) -> Exporter {
         let (finish, finished) = oneshot::channel();
-        Exporter { finish, task: spawn(run(tracer, spans, targets, finished)) }
+        Exporter { finish, task: spawn_restarting_with("trace export", (tracer, spans, targets, finished), run) }
     }
 
     /// Exports the spans that are waiting, and ends. Gives up after two seconds.
@@ -48,20 +49,15 @@ impl Exporter {
     }
 }
 
-async fn run(
-    tracer: Tracer,
-    mut spans: mpsc::Receiver<Vec<Span>>,
-    targets: ExportTargets,
-    mut finish: oneshot::Receiver<()>,
-) {
-    let ExportTargets { collector, mut file, instance } = targets;
-    let mut collector = collector.map(|endpoint| Collector::new(endpoint, &instance));
+async fn run(mut kept: KeptState<(Tracer, mpsc::Receiver<Vec<Span>>, ExportTargets, oneshot::Receiver<()>)>) {
+    let (tracer, spans, ExportTargets { collector, file, instance }, finish) = &mut *kept;
+    let mut collector = collector.clone().map(|endpoint| Collector::new(endpoint, instance));
 
     let mut is_finishing = false;
     while !is_finishing {
         let mut batch = Vec::new();
         select! {
-            _ = &mut finish => is_finishing = true,
+            _ = &mut *finish => is_finishing = true,
             group = spans.recv() => match group {
                 Some(group) => batch = group,
                 None => return,
@@ -69,7 +65,7 @@ async fn run(
         }
         if !is_finishing {
             select! {
-                _ = &mut finish => is_finishing = true,
+                _ = &mut *finish => is_finishing = true,
                 () = clock::sleep(BATCH_DELAY) => {}
             }
         }
@@ -84,7 +80,7 @@ async fn run(
                 break;
             }
 
-            append_to_file(&mut file, &batch, &instance).await;
+            append_to_file(file, &batch, instance).await;
             if let Some(collector) = &mut collector {
                 let count = batch.len();
                 let refused = collector.send(std::mem::take(&mut batch)).await;

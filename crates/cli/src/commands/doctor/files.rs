@@ -21,7 +21,10 @@ impl StartupFileWatcher {
     /// Checks the data directory `dir` of a started node until this value is dropped. `unusable_file` checks the files
     /// of its configuration, and may block.
     pub fn watch(self: &Arc<StartupFileWatcher>, dir: &Path, unusable_file: FileCheck) {
-        drop(seedlog_runtime::spawn(check_periodically(Arc::downgrade(self), dir.to_owned(), unusable_file)));
+        let files = Arc::downgrade(self);
+        let dir = dir.to_owned();
+        let check = move || check_periodically(files.clone(), dir.clone(), unusable_file.clone());
+        seedlog_runtime::supervisor::spawn_restarting("file check", check);
     }
 
     pub fn damage(&self) -> Option<String> {

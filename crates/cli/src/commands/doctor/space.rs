@@ -27,7 +27,10 @@ impl FreeSpaceHistory {
     /// Measures until the result is dropped.
     pub fn start(dir: &Path) -> Arc<FreeSpaceHistory> {
         let history = Arc::new(FreeSpaceHistory::default());
-        drop(seedlog_runtime::spawn(sample_periodically(Arc::downgrade(&history), dir.to_owned())));
+        let samples = Arc::downgrade(&history);
+        let dir = dir.to_owned();
+        let sample = move || sample_periodically(samples.clone(), dir.clone());
+        seedlog_runtime::supervisor::spawn_restarting("free space history", sample);
         history
     }
 
