@@ -15,6 +15,7 @@ use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle, Runtime};
 use madsim::task::NodeId;
 use seedlog_agent::Agent;
+use seedlog_auth::Acl;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::{clock, sim};
 use seedlog_state::FeatureLevel;
@@ -52,6 +53,9 @@ pub struct Node {
     pub disk: SimDisk,
     pub id: NodeId,
     pub ip: IpAddr,
+    /// The newest feature level that the node supports. This field and the next apply from its next start on.
+    pub level: FeatureLevel,
+    pub acl: Option<Acl>,
     plan: Arc<Plan>,
     world: World,
 }
@@ -64,7 +68,16 @@ impl Node {
             let name = name(plan.site, number);
             let id = Handle::current().create_node().name(&name).ip(ip).build().id();
             NetSim::current().add_dns_record(&name, ip);
-            Node { number, disk: SimDisk::new(number.into()), id, ip, plan: plan.clone(), world: world.clone() }
+            Node {
+                number,
+                disk: SimDisk::new(number.into()),
+                id,
+                ip,
+                level: FeatureLevel::V0_3,
+                acl: None,
+                plan: plan.clone(),
+                world: world.clone(),
+            }
         };
         (1..=plan.nodes).map(create).collect()
     }
@@ -111,8 +124,9 @@ impl Node {
     }
 
     async fn run_agent(self) {
-        let Node { number, disk, plan, world, .. } = self;
-        let agent = match Agent::start(config(&plan, number), Arc::new(disk)).await {
+        let Node { number, disk, level, acl, plan, world, .. } = self;
+        let config = seedlog_agent::Config { level, acl, ..config(&plan, number) };
+        let agent = match Agent::start(config, Arc::new(disk)).await {
             Ok(agent) => Arc::new(agent),
             Err(error) => return world.fail("recovery", format!("node {number} did not start: {error}")),
         };

@@ -109,7 +109,7 @@ def test_both_clusters_have_the_same_committed_records_at_the_same_offsets(kafka
         [deleted] = client.admin.delete_records([TopicPartition("codecs", 0, 123)]).values()
         deleted.result()
         client.commit("billing", "codecs", {0: 1000, 1: 900, 2: 5})
-        assert "no obstacles found" in mirror.succeeds("--check")
+        mirror.succeeds("--check")
 
         for broker in kafka.nodes:
             with mirror.running("--rate=100KiB"):
@@ -128,7 +128,7 @@ def test_both_clusters_have_the_same_committed_records_at_the_same_offsets(kafka
 
     with mirror.running():
         mirror.cut_over_when_idle()
-        eventually("the mirror skips the topics", lambda: mirror.log().count("has been cut over") == len(TOPICS))
+        eventually("the mirror skips the topics", lambda: mirror.log().count("its copy is writable") == len(TOPICS))
 
     for topic in TOPICS:
         assert_same_topic(kafka, seedlog, topic, is_compacted=topic == "table")

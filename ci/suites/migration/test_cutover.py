@@ -89,6 +89,15 @@ def test_a_group_with_members_prevents_the_cutover(copy, protocol):
     assert copy.seedlog.committed_offsets(copy.topic, copy.topic) == {0: 2}
 
 
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_that_has_never_committed_prevents_the_cutover(copy, protocol):
+    settings = {"group.id": copy.topic, "group.protocol": protocol, "enable.auto.commit": False}
+    with contextlib.closing(Consumer(copy.kafka.connection | settings | {"auto.offset.reset": "earliest"})) as consumer:
+        consumer.subscribe([copy.topic])
+        assert consumer.poll(PATIENCE).value() == b"a"
+        copy.mirror.fails("--cut-over", "still has members")
+
+
 def test_a_group_that_has_continued_in_kafka_after_a_rehearsal_prevents_the_cutover(copy):
     copy.seedlog.commit(copy.topic, copy.topic, {0: 1})
     copy.kafka.commit(copy.topic, copy.topic, {0: 2})
@@ -166,7 +175,7 @@ def test_a_killed_cutover_can_be_repeated_and_a_late_record_is_reported(copy, se
     assert json.loads((seedlog.directory / "cutover.json").read_text())[copy.topic]["ends"] == [2]
 
     write(copy.seedlog, copy.topic, "new")
-    assert "cut over earlier: 1 topic" in copy.mirror.succeeds("--cut-over")
+    assert "already writable, with the last records of the source: 1 topic" in copy.mirror.succeeds("--cut-over")
     copy.write("late")
     copy.mirror.fails("--once", "lacks the source's record at offset 2")
 

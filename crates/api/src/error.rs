@@ -69,7 +69,10 @@ errors! {
     #[error("{what}")]
     TopicRefused { what: String } = "TOPIC_REFUSED", FailedPrecondition, 412;
     /// The topic is a read-only copy that only its mirror may write to.
-    #[error("only a mirror writes the topic {name:?}; `seedlog topic set {name} --writable` ends this")]
+    #[error(
+        "only a mirror writes the topic {name:?}; finish the move with `seedlog mirror --cut-over`, or, if the source is \
+         lost, run `seedlog topic set {name} --writable`"
+    )]
     Mirrored { name: String } = "MIRRORED", FailedPrecondition, 412;
     /// A mirror tried to write to a topic that is not a mirrored copy.
     #[error("the topic {name:?} is writable, so no mirror may write it")]

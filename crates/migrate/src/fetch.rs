@@ -62,15 +62,19 @@ pub(crate) async fn read(
 
 /// Whether Kafka denies this client the records of the topic. The request is for the end of a partition, so it reads
 /// none.
-pub(crate) async fn is_denied(brokers: &Brokers, metadata: &ClusterMetadata, topic: &SourceTopic) -> bool {
-    let Ok(address) = metadata.leader(&topic.name, 0) else { return false };
+pub(crate) async fn is_denied(
+    brokers: &Brokers,
+    metadata: &ClusterMetadata,
+    topic: &SourceTopic,
+) -> Result<bool, MirrorError> {
+    let address = metadata.leader(&topic.name, 0)?;
     let offset = topic.partitions[0].next_offset;
     let mut probe =
         fetch_request(ReadRequest { topic, partition: 0, offset, records_max: 1, bytes_max: 1, clean_end_min: 0 });
     probe.request.max_wait_ms = 0;
 
-    let topics = brokers.call(address, &probe).await.map(|response| response.topics).unwrap_or_default();
-    topics.iter().flat_map(|topic| &topic.partitions).any(|it| it.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+    let topics = brokers.call(address, &probe).await?.topics;
+    Ok(topics.iter().flat_map(|topic| &topic.partitions).any(|it| it.error == ErrorCode::TOPIC_AUTHORIZATION_FAILED))
 }
 
 /// Names the leader epoch of the listing, so that the records cannot come from a log that was truncated since.

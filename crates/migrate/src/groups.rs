@@ -1,15 +1,15 @@
 //! Lists the consumer groups of a Kafka cluster with their committed offsets. Each broker lists the groups that it
 //! coordinates.
 
-use crate::brokers::{Brokers, check_code, refused, unavailable};
+use crate::brokers::{Brokers, check_code, unavailable};
 use crate::metadata::ClusterMetadata;
 use futures_util::future::try_join_all;
 use seedlog_api::v1::PartitionOffset;
 use seedlog_client::mirror::source::{SourceGroup, SourceGroupTopic};
 use seedlog_client::mirror::{MirrorError, MirrorOptions};
 use seedlog_kafka::messages::{
-    ACL_ANY, AclFilter, ByTopic, DescribeGroupsRequest, GROUP_LIST_FROM_VERSION, GroupOffsets, GroupOffsetsQuery,
-    ListGroupsRequest, ListedGroup, OffsetFetchRequest,
+    ACL_ANY, AclFilter, ByTopic, GROUP_LIST_FROM_VERSION, GroupOffsets, GroupOffsetsQuery, ListGroupsRequest,
+    ListedGroup, OffsetFetchRequest,
 };
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_runtime::clock;
@@ -21,18 +21,15 @@ const GROUPS_PER_REQUEST: usize = 100;
 const UNSTABLE_ATTEMPTS_MAX: usize = 50;
 const UNSTABLE_PAUSE: Duration = Duration::from_millis(37);
 
-/// Fails unless the client may describe the cluster. Otherwise Kafka silently leaves out the groups that it may not
-/// describe. Listing ACLs needs the same permission, and reports its absence.
-pub(crate) async fn check_sees_all(brokers: &Brokers, address: &str) -> Result<(), MirrorError> {
+/// Unless the client may describe the cluster, Kafka silently leaves out the groups that it may not describe. Listing
+/// ACLs needs the same permission, and reports its absence.
+pub(crate) async fn may_be_hidden(brokers: &Brokers, address: &str) -> Result<bool, MirrorError> {
     // Before Kafka 2.0, ListGroups itself reports it.
     if brokers.version(address, Api::DescribeAcls).await?.is_none() {
-        return Ok(());
+        return Ok(false);
     }
     let filter = AclFilter { principal: Some("User:seedlog-mirror".to_owned()), ..any_acl() };
-    if brokers.call(address, &filter).await?.error == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
-        return Err(refused("listing all groups requires the permission Describe on the cluster".to_owned()));
-    }
-    Ok(())
+    Ok(brokers.call(address, &filter).await?.error == ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
 }
 
 pub(crate) fn any_acl() -> AclFilter {
@@ -149,19 +146,6 @@ impl Coordinator<'_> {
             topics.push(SourceGroupTopic { name, id: None, offsets });
         }
         topics.sort_by(|first, second| first.name.cmp(&second.name));
-
-        let has_members = !topics.is_empty() && self.has_members(listed).await?;
-        Ok(SourceGroup { name, has_members, is_unreadable: false, topics })
-    }
-
-    /// Before Kafka 2.6, a listed group has no state.
-    async fn has_members(&self, group: &ListedGroup) -> Result<bool, MirrorError> {
-        if !group.state.is_empty() {
-            return Ok(!matches!(&*group.state, "Empty" | "Dead"));
-        }
-        let request = DescribeGroupsRequest { groups: vec![group.name.clone()], ..DescribeGroupsRequest::default() };
-        let described = self.brokers.call(self.address, &request).await?.groups.pop().unwrap_or_default();
-        check_code(described.error, || format!("describe the group {:?}", group.name))?;
-        Ok(!described.members.is_empty())
+        Ok(SourceGroup { name, is_unreadable: false, topics })
     }
 }

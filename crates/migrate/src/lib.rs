@@ -7,6 +7,7 @@ mod brokers;
 mod fetch;
 mod groups;
 mod login;
+mod members;
 mod metadata;
 pub mod preflight;
 mod settings;

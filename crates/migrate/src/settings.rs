@@ -1,26 +1,25 @@
-//! Reads the settings of Kafka topics, and selects those that a copy gets.
+//! Reads the settings of Kafka's topics and brokers, and selects those that a copy gets.
 
 use crate::brokers::{Brokers, check_code, unavailable};
 use seedlog_api::MAX_MESSAGE_BYTES;
-use seedlog_api::v1::ConfigChange;
+use seedlog_api::v1::{ConfigChange, Retention};
 use seedlog_client::mirror::MirrorError;
-use seedlog_client::mirror::source::{COMPACTION_SETTINGS, SourceSettings};
+use seedlog_client::mirror::source::{
+    COMPACTION_SETTINGS, RETENTION_SETTINGS, TIMESTAMP_LIMIT_SETTINGS, TIMESTAMP_TYPE,
+};
 use seedlog_kafka::messages::{ConfigQuery, DescribeConfigsRequest, DescribedConfig, DescribedResource, Resource};
 use std::collections::BTreeMap;
 
 const TOPICS_PER_REQUEST: usize = 200;
 
 /// These are copied even if they come from the broker's defaults.
-const EFFECTIVE_SETTINGS: [&str; 3] = ["cleanup.policy", MAX_MESSAGE_BYTES, "message.timestamp.type"];
-const RETENTION_SETTINGS: [&str; 2] = ["retention.ms", "retention.bytes"];
-/// These are copied only if they are set on the topic.
-const OWN_SETTINGS: [&str; 2] = ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
+const EFFECTIVE_SETTINGS: [&str; 3] = ["cleanup.policy", MAX_MESSAGE_BYTES, TIMESTAMP_TYPE];
 /// Older brokers accept lower values than these, which seedlog and Kafka 4 require.
 const MINIMUMS: [(&str, i64); 3] = [("retention.ms", -1), ("segment.bytes", 1 << 20), ("segment.ms", 1)];
 
-/// The settings of one topic, by name.
+/// The settings of one topic or broker, by name.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct TopicSettings(BTreeMap<String, Setting>);
+pub(crate) struct KafkaSettings(BTreeMap<String, Setting>);
 
 #[derive(Debug, Clone)]
 struct Setting {
@@ -28,15 +27,16 @@ struct Setting {
     is_own: bool,
 }
 
-impl TopicSettings {
-    fn new(described: DescribedResource) -> Result<TopicSettings, MirrorError> {
+impl KafkaSettings {
+    fn new(described: DescribedResource) -> Result<KafkaSettings, MirrorError> {
         let result = described.result;
-        check_code(result.error, || format!("describe the settings of the topic {:?}", result.resource.name))?;
+        let kind = if result.resource.kind == Resource::TOPIC { "topic" } else { "broker" };
+        check_code(result.error, || format!("describe the settings of the {kind} {:?}", result.resource.name))?;
 
         let setting = |DescribedConfig { config, source, .. }| {
             Some((config.name, Setting { value: config.value?, is_own: source == DescribedConfig::OF_TOPIC }))
         };
-        Ok(TopicSettings(described.configs.into_iter().filter_map(setting).collect()))
+        Ok(KafkaSettings(described.configs.into_iter().filter_map(setting).collect()))
     }
 
     pub fn value(&self, name: &str) -> Option<&str> {
@@ -51,18 +51,35 @@ impl TopicSettings {
         self.value("cleanup.policy").is_some_and(|policies| policies.split(',').any(|it| it.trim() == policy))
     }
 
+    /// The limits that Kafka enforces.
+    pub fn retention(&self) -> Retention {
+        // A negative value means no limit, and 0 is the smallest one.
+        let limit =
+            |name| self.number(name).and_then(|limit| u64::try_from(limit).ok()).map_or(0, |limit| limit.max(1));
+        let [age_ms_max, bytes_max] = RETENTION_SETTINGS.map(limit);
+        if self.has_policy("delete") { Retention { bytes_max, age_ms_max } } else { Retention::default() }
+    }
+
+    /// A topic that existed before the copy may have a retention of its own, which these remove.
+    pub fn for_mirrored_copy(&self) -> Vec<ConfigChange> {
+        self.for_copy(false)
+    }
+
+    pub fn for_released_copy(&self) -> Vec<ConfigChange> {
+        self.for_copy(true)
+    }
+
     /// Names every setting that a copy can get, so that those without a value return to their defaults.
-    pub fn for_copy(&self) -> SourceSettings {
+    fn for_copy(&self, has_retention: bool) -> Vec<ConfigChange> {
         let change = |name: &str, applies: bool| {
             let value = if applies { self.acceptable_value(name) } else { None };
             ConfigChange { name: name.to_owned(), value }
         };
         let mut configs = Vec::from(EFFECTIVE_SETTINGS.map(|name| change(name, true)));
         configs.extend(COMPACTION_SETTINGS.map(|name| change(name, self.has_policy("compact"))));
-        configs.extend(OWN_SETTINGS.map(|name| change(name, self.0.get(name).is_some_and(|it| it.is_own))));
-        // A topic that existed before the copy may have a retention of its own.
-        configs.extend(RETENTION_SETTINGS.map(|name| change(name, false)));
-        SourceSettings { configs, retention: RETENTION_SETTINGS.map(|name| change(name, true)).into() }
+        configs.extend(TIMESTAMP_LIMIT_SETTINGS.map(|name| change(name, self.0.get(name).is_some_and(|it| it.is_own))));
+        configs.extend(RETENTION_SETTINGS.map(|name| change(name, has_retention)));
+        configs
     }
 
     fn acceptable_value(&self, name: &str) -> Option<String> {
@@ -73,12 +90,20 @@ impl TopicSettings {
     }
 }
 
+/// Needs the permission DescribeConfigs on the cluster. A broker describes only itself.
+pub(crate) async fn describe_broker(brokers: &Brokers, id: i32, address: &str) -> Result<KafkaSettings, MirrorError> {
+    let query = ConfigQuery { resource: Resource { kind: Resource::BROKER, name: id.to_string() }, names: None };
+    let request = DescribeConfigsRequest { resources: vec![query], ..Default::default() };
+    let described = brokers.call(address, &request).await?.resources.pop();
+    KafkaSettings::new(described.ok_or_else(|| unavailable(format!("{address} has not described its settings")))?)
+}
+
 /// Returns the settings of each topic, or the lasting reason why they cannot be read.
 pub(crate) async fn describe(
     brokers: &Brokers,
     address: &str,
     topics: &[&str],
-) -> Result<BTreeMap<String, Result<TopicSettings, MirrorError>>, MirrorError> {
+) -> Result<BTreeMap<String, Result<KafkaSettings, MirrorError>>, MirrorError> {
     let query = |name: &&str| ConfigQuery {
         resource: Resource { kind: Resource::TOPIC, name: (*name).to_owned() },
         names: None,
@@ -88,7 +113,7 @@ pub(crate) async fn describe(
         let request = DescribeConfigsRequest { resources: names.iter().map(query).collect(), ..Default::default() };
         for described in brokers.call(address, &request).await?.resources {
             let name = described.result.resource.name.clone();
-            match TopicSettings::new(described) {
+            match KafkaSettings::new(described) {
                 Err(error) if error.is_transient() => return Err(error),
                 settings => found.insert(name, settings),
             };

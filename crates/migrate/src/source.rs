@@ -1,11 +1,12 @@
 //! [`KafkaSource`] combines the other modules into the [`Source`] of a mirror.
 
-use crate::brokers::{Brokers, KafkaOptions, check_code, unavailable};
+use crate::brokers::{Brokers, KafkaOptions, check_code, refused, unavailable};
 use crate::metadata::{ClusterMetadata, MetadataFetcher};
-use crate::settings::{self, TopicSettings};
+use crate::settings::{self, KafkaSettings};
 use crate::sizes::PartitionSizes;
 use crate::topics::{add_offsets, source_topic, topic_id};
-use crate::{fetch, groups};
+use crate::{fetch, groups, members};
+use seedlog_api::v1::{ConfigChange, TopicConfig};
 use seedlog_client::mirror::source::*;
 use seedlog_client::mirror::{MirrorError, MirrorOptions};
 use seedlog_runtime::Mutex;
@@ -32,7 +33,7 @@ pub struct KafkaSource {
 
 #[derive(Debug)]
 struct CachedSettings {
-    settings: Result<TopicSettings, MirrorError>,
+    settings: Result<KafkaSettings, MirrorError>,
     read_at: Instant,
 }
 
@@ -52,7 +53,7 @@ impl KafkaSource {
     }
 
     /// The topic must be from the last listing.
-    pub(crate) fn topic_settings(&self, topic: &SourceTopic) -> Result<TopicSettings, MirrorError> {
+    pub(crate) fn topic_settings(&self, topic: &SourceTopic) -> Result<KafkaSettings, MirrorError> {
         let cached = self.settings.lock().get(&topic.id).map(|cached| cached.settings.clone());
         cached.unwrap_or_else(|| Err(unavailable(format!("the topic {:?} has been deleted", topic.name))))
     }
@@ -108,8 +109,32 @@ impl KafkaSource {
 
     async fn list_groups(&self, options: &MirrorOptions) -> Result<Vec<SourceGroup>, MirrorError> {
         let metadata = self.metadata_fetcher.fetch(&self.brokers).await?;
-        groups::check_sees_all(&self.brokers, metadata.any_address()).await?;
+        if groups::may_be_hidden(&self.brokers, metadata.any_address()).await? {
+            return Err(refused("listing all groups requires the permission Describe on the cluster".to_owned()));
+        }
         groups::list_with_offsets(&self.brokers, &metadata, options).await
+    }
+
+    async fn find_hidden_topics(&self, options: &MirrorOptions) -> Result<HiddenTopics, MirrorError> {
+        let metadata = self.last_metadata();
+        match PartitionSizes::read(&self.brokers, &metadata).await {
+            Ok(sizes) => {
+                let first = sizes.hidden_topics(&metadata, options).first().map(|name| (*name).to_owned());
+                return Ok(first.map_or(HiddenTopics::None, HiddenTopics::Including));
+            }
+            Err(error) if error.is_transient() => return Err(error),
+            Err(_) => {}
+        }
+
+        // Kafka 0.11 cannot describe its disks, but brokers without an authorizer hide nothing.
+        for (id, address) in &metadata.addresses {
+            match settings::describe_broker(&self.brokers, *id, address).await {
+                Ok(settings) if settings.value("authorizer.class.name") == Some("") => {}
+                Err(error) if error.is_transient() => return Err(error),
+                _ => return Ok(HiddenTopics::Possible),
+            }
+        }
+        Ok(HiddenTopics::None)
     }
 }
 
@@ -122,19 +147,29 @@ impl Source for KafkaSource {
         Box::pin(self.list_topics(options))
     }
 
-    fn hidden_topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, Vec<String>> {
-        Box::pin(async {
-            let metadata = self.last_metadata();
-            match PartitionSizes::read(&self.brokers, &metadata).await {
-                Ok(sizes) => Ok(sizes.hidden_topics(&metadata, options).into_iter().map(str::to_owned).collect()),
-                Err(error) if error.is_transient() => Err(error),
-                Err(_) => Ok(Vec::new()),
-            }
-        })
+    fn hidden_topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, HiddenTopics> {
+        Box::pin(self.find_hidden_topics(options))
     }
 
-    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings> {
-        Box::pin(async { Ok(self.topic_settings(topic)?.for_copy()) })
+    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, Vec<ConfigChange>> {
+        Box::pin(async { Ok(self.topic_settings(topic)?.for_mirrored_copy()) })
+    }
+
+    /// The copy inherits nothing, because it gets a value for each setting that can have a default.
+    fn settings_at_release<'a>(
+        &'a self,
+        topic: &'a SourceTopic,
+        _: &'a [TopicConfig],
+    ) -> SourceFuture<'a, Vec<ConfigChange>> {
+        Box::pin(async { Ok(self.topic_settings(topic)?.for_released_copy()) })
+    }
+
+    fn may_hide_groups(&self) -> SourceFuture<'_, bool> {
+        Box::pin(async { groups::may_be_hidden(&self.brokers, self.last_metadata().any_address()).await })
+    }
+
+    fn running_groups(&self) -> SourceFuture<'_, Vec<RunningGroup>> {
+        Box::pin(async { members::running_groups(&self.brokers, &self.last_metadata()).await })
     }
 
     fn groups<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, Vec<SourceGroup>> {

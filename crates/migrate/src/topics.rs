@@ -2,7 +2,7 @@
 
 use crate::brokers::{Brokers, check_code, unavailable};
 use crate::metadata::ClusterMetadata;
-use crate::settings::TopicSettings;
+use crate::settings::KafkaSettings;
 use futures_util::future::try_join_all;
 use seedlog_api::v1::Partition;
 use seedlog_client::mirror::MirrorError;
@@ -32,7 +32,7 @@ pub(crate) fn topic_id(name: &str, topic: &TopicMetadata) -> u128 {
 pub(crate) fn source_topic(
     name: &str,
     topic: &TopicMetadata,
-    settings: &Result<TopicSettings, MirrorError>,
+    settings: &Result<KafkaSettings, MirrorError>,
 ) -> SourceTopic {
     let mut leader_epochs: Vec<i32> = topic.partitions.iter().map(|partition| partition.leader_epoch).collect();
     if leader_epochs.iter().any(|epoch| *epoch < 0) {
@@ -44,6 +44,7 @@ pub(crate) fn source_topic(
         partitions: vec![Partition::default(); topic.partitions.len()],
         leader_epochs,
         is_compacted: settings.as_ref().is_ok_and(|settings| settings.has_policy("compact")),
+        retention: settings.as_ref().map(KafkaSettings::retention).unwrap_or_default(),
         is_trimmed_by_its_consumer: REPARTITION_TOPICS.iter().any(|pattern| WildMatch::new(pattern).matches(name)),
         mirror_of: String::new(),
         error: settings.as_ref().err().cloned(),

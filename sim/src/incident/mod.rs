@@ -79,7 +79,10 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
             plan.nodes = if rng.random_bool(0.5) { 3 } else { 5 };
             plan.config.all_are_founders = true;
         }
-        IncidentKind::Migration => plan.nodes = if rng.random_bool(0.5) { 1 } else { 3 },
+        IncidentKind::Migration | IncidentKind::MoveFromSeedlog => {
+            plan.nodes = if rng.random_bool(0.5) { 1 } else { 3 };
+            plan.config.group_retention_ms = migration::destination::GROUP_RETENTION.as_millis() as u64;
+        }
         IncidentKind::FullDisk => {
             plan.nodes = if rng.random_bool(0.3) { 1 } else { 3 };
             // As with the product's defaults.
@@ -98,7 +101,10 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
     plan
 }
 
-async fn play(kind: IncidentKind, context: IncidentContext) -> ScriptResult {
+async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult {
+    if matches!(kind, IncidentKind::Migration | IncidentKind::MoveFromSeedlog) {
+        migration::destination::draw_founding_version(&mut context);
+    }
     context.nodes.iter().for_each(Node::start);
     wait_until_ready(&context.nodes).await?;
     let script = match kind {
@@ -111,6 +117,7 @@ async fn play(kind: IncidentKind, context: IncidentContext) -> ScriptResult {
         IncidentKind::MirrorGap => mirror_gap::play(context).boxed(),
         IncidentKind::Restore => restore::play(context).boxed(),
         IncidentKind::Migration => migration::play(context).boxed(),
+        IncidentKind::MoveFromSeedlog => migration::from_seedlog::play(context).boxed(),
     };
     script.await
 }

@@ -214,6 +214,7 @@ impl MirrorContext {
                 MirrorEvent::TopicFailed { .. }
                 | MirrorEvent::Released { .. }
                 | MirrorEvent::Verifying
+                | MirrorEvent::CutoverAbandoned
                 | MirrorEvent::OffsetsRefused { .. }
                 | MirrorEvent::OffsetsFailed { .. } => world.fail("mirror", format!("the mirror says {event:?}")),
                 MirrorEvent::Skipped { .. } => world.count("mirror_skipped_trimmed"),

@@ -107,6 +107,13 @@ pub const MIRROR_STATES: &[&str] = &[
     "cutover_met_an_open_transaction",
     "cutover_met_a_missed_deletion",
     "cutover_met_a_diverged_copy",
+    "cutover_met_a_restricted_client",
+    "cutover_met_a_share_group",
+    "cutover_met_an_old_level",
+    "cutover_met_a_copy_with_retention",
+    "cutover_met_a_deleted_group",
+    "killed_cutover_abandoned",
+    "moved_from_seedlog",
 ];
 
 /// States that no sweep needs. `mixed_versions` happens only while the current protobuf files have a field or a method

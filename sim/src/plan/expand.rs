@@ -89,8 +89,9 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
         PlanStyle::WithIncident { turn } => plan.incident = Some(Incident::draw(seed, turn)),
         PlanStyle::WithRollback => plan.rollback = Some(Rollback::draw(seed, plan.nodes)),
     }
-    if mirror && seed.is_multiple_of(2) && workload::custom().is_empty() {
-        plan.incident = Some(Incident { kind: IncidentKind::Migration, seed: seed as u32 });
+    if mirror && workload::custom().is_empty() {
+        let kind = if seed.is_multiple_of(2) { IncidentKind::Migration } else { IncidentKind::MoveFromSeedlog };
+        plan.incident = Some(Incident { kind, seed: seed as u32 });
     }
     plan.faults.sort_by_key(|planned| planned.at_ms);
     plan.align_destination();

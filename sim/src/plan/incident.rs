@@ -32,6 +32,8 @@ pub enum IncidentKind {
     Restore,
     /// A Kafka cluster is copied and cut over. Only plans with a mirror draw this.
     Migration,
+    /// A seedlog cluster is copied and cut over. Only plans with a mirror draw this.
+    MoveFromSeedlog,
 }
 
 impl Incident {

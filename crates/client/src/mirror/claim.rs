@@ -20,7 +20,7 @@ impl Mirror {
             ..TopicChange::default()
         };
         if pair.is_new_copy() {
-            change.configs = self.source.settings(&pair.source).await?.configs;
+            change.configs = self.source.settings(&pair.source).await?;
         }
 
         let claimed = match &pair.copy {
@@ -45,7 +45,7 @@ impl Mirror {
         pair: &mut TopicPair,
         applied: &mut Vec<ConfigChange>,
     ) -> Result<(), MirrorError> {
-        let wanted = self.source.settings(&pair.source).await?.configs;
+        let wanted = self.source.settings(&pair.source).await?;
         if wanted == *applied {
             return Ok(());
         }

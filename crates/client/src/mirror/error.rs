@@ -90,7 +90,7 @@ pub enum MirrorError {
          {partition}"
     )]
     NotInReleasedCopy { topic: String, partition: u32, offset: u64 },
-    #[error("another process has begun the cutover of the topic {topic:?}")]
+    #[error("another process has begun or abandoned a cutover of the topic {topic:?}")]
     Closing { topic: String },
     #[error("the cutover is refused: {0}")]
     CutoverRefused(CutoverObstacle),
@@ -109,13 +109,17 @@ pub enum MirrorError {
     OutOfStep { error: Error },
 }
 
-/// Why a cutover cannot prove that a copy is complete.
+/// Why a cutover cannot rule out that applications would notice a difference.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CutoverObstacle {
     #[error("no topic is selected")]
     NoTopics,
     #[error("the source hides the topic {topic:?} from this client")]
     HiddenTopic { topic: String },
+    #[error("the source may hide topics from this client")]
+    MayHideTopics,
+    #[error("the source may hide groups from this client")]
+    MayHideGroups,
     #[error("{topic:?}, partition {partition}, has an open transaction from offset {offset} at the source")]
     OpenTransaction { topic: String, partition: u32, offset: u64 },
     #[error("the topic {topic:?} is still being written or changed at the source")]
@@ -128,9 +132,25 @@ pub enum CutoverObstacle {
     DeletedInCopy { topic: String, partition: u32, offsets: Range<u64> },
     #[error(
         "in {topic:?}, partition {partition}, the key of the {side}'s record at offset {offset} is deleted or has another \
-         value on the other side (keys that differ: {count})"
+         value on the other side (keys that differ: at least {count})"
     )]
     KeysDiffer { topic: String, partition: u32, side: Side, offset: u64, count: u64 },
+    #[error("the copy of {topic:?} has a retention of its own, which differs from that of the source")]
+    RetentionDiffers { topic: String },
+    #[error(
+        "the group {group:?} has yet to read records of {topic:?}, partition {partition}, that exceed the topic's \
+         retention, so the destination could delete them at once"
+    )]
+    UnreadBeyondRetention { group: String, topic: String, partition: u32 },
+    #[error(
+        "{topic:?} uses LogAppendTime, and at the destination's feature level {feature_level}, its records would show \
+         the time at which they were copied"
+    )]
+    TimestampsWouldChange { topic: String, feature_level: u32 },
+    #[error("the {group_type} group {group:?} has members at the source, and may read the selected topics")]
+    OpaqueGroup { group: String, group_type: String },
+    #[error("the destination has copied offsets that the source has deleted since, in the groups {groups:?}")]
+    OffsetsOnlyInCopy { groups: Vec<String> },
     #[error("the group {group:?} still has members at the source")]
     GroupHasMembers { group: String },
     #[error("the group {group:?} still commits offsets at the source")]

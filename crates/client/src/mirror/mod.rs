@@ -24,6 +24,7 @@ mod pair;
 mod piece;
 mod rate;
 mod reader;
+mod reopen;
 mod run;
 mod seedlog_source;
 pub mod source;
@@ -68,7 +69,8 @@ pub struct MirrorOptions {
     /// Change a topic of the destination, or its committed offsets, only if its fencing token is not higher: see
     /// [`Conditions::fencing_token`](crate::Conditions::fencing_token).
     pub fencing_token: Option<u64>,
-    /// About how much memory the records in flight may take, if no batch has more than 1 MiB.
+    /// About how much memory the records in flight may take, if no batch has more than 1 MiB. A cutover may take as
+    /// much for the keys that it compares.
     pub buffer_bytes_max: usize,
     /// The most bytes of batches to copy in a second, as they are stored.
     pub bytes_per_second_max: Option<NonZeroU64>,
@@ -137,10 +139,12 @@ pub enum MirrorEvent {
     /// The source deleted these offsets before they were copied, and the mirror skips them. This `is_routine` if no
     /// consumer can miss them, as at the beginning of a new copy.
     Skipped { topic: String, partition: u32, trimmed: Range<u64>, is_routine: bool },
-    /// The copy of this topic is writable and has all records of the source, so the mirror skips it.
+    /// The copy of this topic is writable and has the last records of the source, so the mirror skips it.
     Released { topic: String },
     /// A cutover has copied the remaining records, and now verifies the copy.
     Verifying,
+    /// The source was written during the cutover of another process, so this mirror has taken the topics back.
+    CutoverAbandoned,
     /// The source no longer lists this topic. The destination keeps its copy.
     SourceDeleted { topic: String },
     /// The destination does not take the committed offsets of this group. The mirror continues, and tries them again.

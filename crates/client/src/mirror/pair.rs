@@ -122,6 +122,11 @@ impl TopicPair {
         self.copy.as_ref().is_some_and(|copy| copy.mirror_of.is_empty() && copy.mirror_claim > 0)
     }
 
+    /// Whether a cutover has taken the copy of this source.
+    pub fn is_closing(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.mirror_of != self.origin) && self.foreign_copy().is_none()
+    }
+
     /// Whether this is the topic `default`, never written at the source and not mirrored yet. Every cluster has this
     /// topic, so the mirror leaves an unused one alone.
     pub fn is_unused_default(&self) -> bool {
@@ -209,6 +214,11 @@ impl TopicPair {
 /// A `mirror_of` without the suffix of a cutover.
 pub(super) fn origin_of(mirror_of: &str) -> &str {
     mirror_of.split_once(CLOSING_MARK).map_or(mirror_of, |(origin, _)| origin)
+}
+
+/// The suffix of a cutover in a `mirror_of`, or an empty text.
+pub(super) fn closing_suffix_of(mirror_of: &str) -> &str {
+    &mirror_of[origin_of(mirror_of).len()..]
 }
 
 /// The cluster id in a `mirror_of`.

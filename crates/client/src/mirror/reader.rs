@@ -6,11 +6,15 @@ use super::source::{ReadRequest, Source, SourceTopic};
 use super::{Mirror, MirrorError};
 use seedlog_records::{BadBatch, Batch, Record};
 use seedlog_runtime::buggify::Threshold;
+use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
 /// How many offsets of both sides are compared at once.
 pub(super) const WINDOW_OFFSETS_MAX: Threshold<u64> = Threshold::new(1 << 16, "short_steps", 64);
+
+/// A read of a well compressed partition can have far more records.
+const CURSOR_RECORDS_MAX: usize = 1 << 15;
 
 pub(super) struct PartitionReader<'a> {
     cluster: &'a dyn Source,
@@ -28,10 +32,19 @@ pub(super) struct ReaderPair<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecordDigest {
     pub offset: u64,
+    pub key_hash: Option<u64>,
+    pub is_tombstone: bool,
+    pub append_time_ms: i64,
     /// Of the key, the value and the headers.
-    pub content_hash: u64,
+    content_hash: u64,
     timestamp_ms: i64,
-    append_time_ms: i64,
+}
+
+/// Reads the records of a partition one by one.
+pub(super) struct RecordCursor<'a> {
+    reader: &'a PartitionReader<'a>,
+    buffered: VecDeque<RecordDigest>,
+    unread: Range<u64>,
 }
 
 impl RecordDigest {
@@ -70,7 +83,7 @@ impl PartitionReader<'_> {
     pub async fn first_record(&self, mut range: Range<u64>) -> Result<Option<RecordDigest>, MirrorError> {
         let mut first = None;
         while first.is_none() && !range.is_empty() {
-            range.start = self.scan_once(&range, &mut |digest, _| first = first.or(Some(digest))).await?;
+            range.start = self.scan_once(&range, &mut |digest| first = first.or(Some(digest))).await?;
         }
         Ok(first)
     }
@@ -82,7 +95,7 @@ impl PartitionReader<'_> {
         while last.is_none() && !range.is_empty() {
             width = WINDOW_OFFSETS_MAX.get().min(4 * width);
             let start = range.end.saturating_sub(width).max(range.start);
-            self.scan(start..range.end, |digest, _| last = Some(digest)).await?;
+            self.scan(start..range.end, |digest| last = Some(digest)).await?;
             range.end = start;
         }
         Ok(last)
@@ -91,15 +104,19 @@ impl PartitionReader<'_> {
     /// Returns the offsets in `range` that have a record.
     pub async fn offsets(&self, range: Range<u64>) -> Result<Vec<u64>, MirrorError> {
         let mut found = Vec::new();
-        self.scan(range, |digest, _| found.push(digest.offset)).await?;
+        self.scan(range, |digest| found.push(digest.offset)).await?;
         Ok(found)
+    }
+
+    pub fn cursor(&self, range: Range<u64>) -> RecordCursor<'_> {
+        RecordCursor { reader: self, buffered: VecDeque::new(), unread: range }
     }
 
     /// Calls `visit` for each record in `range`, in order.
     pub async fn scan(
         &self,
         mut range: Range<u64>,
-        mut visit: impl FnMut(RecordDigest, &Record<'_>) + Send,
+        mut visit: impl FnMut(RecordDigest) + Send,
     ) -> Result<(), MirrorError> {
         while !range.is_empty() {
             range.start = self.scan_once(&range, &mut visit).await?;
@@ -111,7 +128,7 @@ impl PartitionReader<'_> {
     async fn scan_once(
         &self,
         range: &Range<u64>,
-        visit: &mut (dyn FnMut(RecordDigest, &Record<'_>) + Send),
+        visit: &mut (dyn FnMut(RecordDigest) + Send),
     ) -> Result<u64, MirrorError> {
         let PartitionReader { cluster, topic, partition } = *self;
         let records_max = u32::try_from(range.end - range.start).unwrap_or(u32::MAX);
@@ -126,17 +143,51 @@ impl PartitionReader<'_> {
                 let record = record.map_err(unreadable)?;
                 let digest = RecordDigest {
                     offset: stored.first_offset + u64::from(record.offset_delta),
+                    key_hash: record.key.map(hash_of),
+                    is_tombstone: record.value.is_none(),
                     content_hash: content_hash(&record),
                     timestamp_ms: record.timestamp_ms,
                     append_time_ms: stored.append_time_ms,
                 };
                 if range.contains(&digest.offset) {
-                    visit(digest, &record);
+                    visit(digest);
                 }
             }
         }
         Ok(read.next_offset)
     }
+}
+
+impl RecordCursor<'_> {
+    /// The offset of the next record. `None` after the last one.
+    pub async fn next_offset(&mut self) -> Result<Option<u64>, MirrorError> {
+        let RecordCursor { reader, buffered, unread } = self;
+        while buffered.is_empty() && !unread.is_empty() {
+            let mut first_left_out = None;
+            let mut buffer = |digest: RecordDigest| {
+                if buffered.len() < CURSOR_RECORDS_MAX {
+                    buffered.push_back(digest);
+                } else {
+                    first_left_out.get_or_insert(digest.offset);
+                }
+            };
+            let read_end = reader.scan_once(unread, &mut buffer).await?;
+            unread.start = first_left_out.unwrap_or(read_end);
+        }
+        Ok(buffered.front().map(|digest| digest.offset))
+    }
+
+    /// Takes the record that [`RecordCursor::next_offset`] has found, if it has this offset.
+    pub fn take(&mut self, offset: u64) -> Option<RecordDigest> {
+        self.buffered.front().filter(|digest| digest.offset == offset)?;
+        self.buffered.pop_front()
+    }
+}
+
+fn hash_of(key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(key);
+    hasher.finish()
 }
 
 fn content_hash(record: &Record<'_>) -> u64 {

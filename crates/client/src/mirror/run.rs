@@ -8,6 +8,7 @@ use super::failures::RoundFailures;
 use super::goals::CopyGoals;
 use super::offsets::SourceOffsets;
 use super::pair::{PartitionStatus, TopicPair};
+use super::reopen::ObservedCutovers;
 use super::source::SourceKind;
 use super::status::ClaimedCopies;
 use super::{CutoverObstacle, EventCallback, Mirror, MirrorError, MirrorEvent};
@@ -38,6 +39,7 @@ struct RunState {
     /// The settings that each copy is known to have, by its id.
     applied_settings: BTreeMap<u32, Vec<ConfigChange>>,
     released_topics: BTreeSet<String>,
+    cutovers: ObservedCutovers,
     /// Group offsets that were read from the source, and wait until the records before them are copied.
     offsets: Option<SourceOffsets>,
     /// When to read the group offsets again. `None`: at once.
@@ -131,6 +133,9 @@ impl Mirror {
         self.read_offsets_if_due(run, report).await?;
         let mut pairs = self.checked_pairs(run, failures, report).await?;
         run.forget_deleted(&pairs, report);
+        if self.closing_suffix.is_empty() {
+            self.abandon_overtaken_cutovers(&mut run.cutovers, &pairs, report).await?;
+        }
 
         run.held_back = None;
         let mut partitions_to_copy = Vec::new();

@@ -6,9 +6,15 @@ use crate::client::{Client, Fetch, Start};
 use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::tail::FetchedBatches;
-use seedlog_api::v1::{ConfigChange, Group, GroupPartition, GroupTopic, PartitionOffset, Topic};
+use seedlog_api::v1::{
+    ConfigChange, GetTopicDefaultsResponse, Group, GroupPartition, GroupTopic, PartitionOffset, Topic, TopicConfig,
+};
 use seedlog_api::{ApiError, MAX_MESSAGE_BYTES};
+use seedlog_records::HEADER_BYTES;
 use std::time::Duration;
+
+/// Only a permission for all groups covers a group with this name.
+const ANY_GROUP: &str = "*";
 
 #[derive(Debug)]
 pub(super) struct SeedlogSource {
@@ -35,6 +41,11 @@ impl SeedlogSource {
         Ok(ListedTopics { cluster_id, topics })
     }
 
+    pub async fn topic_defaults(&self) -> Result<GetTopicDefaultsResponse, MirrorError> {
+        let call = |client: Client| async move { client.topic_defaults().await };
+        self.cluster.read(call).await.map_err(MirrorError::from_call(self.side))
+    }
+
     fn client_of(&self, topic: &SourceTopic) -> Cluster {
         self.cluster.topic(&topic.name).topic_id(topic.id as u32)
     }
@@ -52,21 +63,70 @@ impl Source for SeedlogSource {
         })
     }
 
-    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings> {
+    fn hidden_topics<'a>(&'a self, _: &'a MirrorOptions) -> SourceFuture<'a, HiddenTopics> {
+        Box::pin(async {
+            Ok(if self.topic_defaults().await?.has_hidden_topics { HiddenTopics::Possible } else { HiddenTopics::None })
+        })
+    }
+
+    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, Vec<ConfigChange>> {
         Box::pin(async {
             let described = self.client_of(topic).describe().await.map_err(MirrorError::from_call(self.side))?;
-            let setting = |name: &str| {
-                let config = described.configs.iter().find(|config| config.name == name);
-                ConfigChange { name: name.to_owned(), value: config.map(|config| config.value.clone()) }
-            };
-
             // Producers need the size limit when they switch to the copy.
-            let mut configs = vec![setting(MAX_MESSAGE_BYTES)];
+            let mut names = vec![MAX_MESSAGE_BYTES];
             if topic.is_compacted {
-                configs.push(setting("cleanup.policy"));
-                configs.extend(COMPACTION_SETTINGS.map(setting));
+                names.push("cleanup.policy");
+                names.extend(COMPACTION_SETTINGS);
             }
-            Ok(SourceSettings { configs, retention: Vec::new() })
+            Ok(names.into_iter().map(|name| copied_setting(&described.configs, name)).collect())
+        })
+    }
+
+    fn settings_at_release<'a>(
+        &'a self,
+        topic: &'a SourceTopic,
+        destination_defaults: &'a [TopicConfig],
+    ) -> SourceFuture<'a, Vec<ConfigChange>> {
+        Box::pin(async move {
+            let described = self.client_of(topic).describe().await.map_err(MirrorError::from_call(self.side))?;
+            let names = ["cleanup.policy", TIMESTAMP_TYPE].into_iter().chain(TIMESTAMP_LIMIT_SETTINGS);
+            let mut settings: Vec<_> =
+                names.chain(COMPACTION_SETTINGS).map(|name| copied_setting(&described.configs, name)).collect();
+
+            // A cluster can have defaults for these settings. The copy may inherit one only if its source does the same.
+            let largest_batch = (described.batch_bytes_max + HEADER_BYTES as u64).to_string();
+            let [age, size] = RETENTION_SETTINGS;
+            for (name, unlimited) in [(age, "-1"), (size, "-1"), (MAX_MESSAGE_BYTES, &largest_batch)] {
+                let value = match (find_config(&described.configs, name), find_config(destination_defaults, name)) {
+                    (Some(config), Some(default)) if config.is_inherited && config.value == default.value => None,
+                    (Some(config), _) => Some(config.value.clone()),
+                    (None, Some(_)) => Some(unlimited.to_owned()),
+                    (None, None) => None,
+                };
+                settings.push(ConfigChange { name: name.to_owned(), value });
+            }
+            Ok(settings)
+        })
+    }
+
+    fn may_hide_groups(&self) -> SourceFuture<'_, bool> {
+        Box::pin(async {
+            match self.cluster.describe_group(ANY_GROUP).await {
+                Ok(_) | Err(Error::Server(ApiError::UnknownGroup { .. })) => Ok(false),
+                Err(Error::Server(ApiError::PermissionDenied { .. })) => Ok(true),
+                Err(error) => Err(MirrorError::from_call(self.side)(error)),
+            }
+        })
+    }
+
+    fn running_groups(&self) -> SourceFuture<'_, Vec<RunningGroup>> {
+        let running = |Group { name, topics, .. }| RunningGroup {
+            name,
+            reads: ReadTopics::Named(topics.into_iter().map(|topic| topic.name).collect()),
+        };
+        Box::pin(async move {
+            let groups = self.cluster.list_groups().await.map_err(MirrorError::from_call(self.side))?;
+            Ok(groups.into_iter().filter(|group| !group.members.is_empty()).map(running).collect())
         })
     }
 
@@ -100,12 +160,22 @@ impl Source for SeedlogSource {
 pub(super) fn source_topic(topic: Topic) -> SourceTopic {
     SourceTopic {
         is_compacted: topic.is_compacted(),
+        retention: topic.retention.filter(|_| topic.cleanup_policy.contains("delete")).unwrap_or_default(),
         name: topic.name,
         id: topic.id.into(),
         partitions: topic.partitions,
         mirror_of: topic.mirror_of,
         ..SourceTopic::default()
     }
+}
+
+fn find_config<'a>(configs: &'a [TopicConfig], name: &str) -> Option<&'a TopicConfig> {
+    configs.iter().find(|config| config.name == name)
+}
+
+/// Sets the value that `configs` have, or resets the setting.
+fn copied_setting(configs: &[TopicConfig], name: &str) -> ConfigChange {
+    ConfigChange { name: name.to_owned(), value: find_config(configs, name).map(|config| config.value.clone()) }
 }
 
 fn source_group(group: Group) -> SourceGroup {
@@ -117,10 +187,5 @@ fn source_group(group: Group) -> SourceGroup {
         id: Some(topic.id.into()),
         offsets: topic.partitions.into_iter().filter_map(committed).collect(),
     };
-    SourceGroup {
-        name: group.name,
-        has_members: !group.members.is_empty(),
-        is_unreadable: false,
-        topics: group.topics.into_iter().map(topic).collect(),
-    }
+    SourceGroup { name: group.name, is_unreadable: false, topics: group.topics.into_iter().map(topic).collect() }
 }

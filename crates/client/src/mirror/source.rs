@@ -2,12 +2,15 @@
 
 use super::{MirrorError, MirrorOptions};
 use futures_util::future::BoxFuture;
-use seedlog_api::v1::{ConfigChange, Partition, PartitionOffset, StoredBatch};
+use seedlog_api::v1::{ConfigChange, Partition, PartitionOffset, Retention, StoredBatch, TopicConfig};
 use std::fmt;
 
 pub type SourceFuture<'a, T> = BoxFuture<'a, Result<T, MirrorError>>;
 
 /// A cluster from which a [`Mirror`](super::Mirror) can copy. The crate `seedlog-migrate` implements it for Kafka.
+///
+/// A source only states facts, and the cutover draws the same conclusions from them for every kind of source. So no
+/// method has a default, and a source that does not know something must say so.
 ///
 /// Each method has a timeout. After a [transient](MirrorError::is_transient) error, the mirror lists the topics again.
 pub trait Source: fmt::Debug + Send + Sync {
@@ -16,12 +19,25 @@ pub trait Source: fmt::Debug + Send + Sync {
     /// Lists at least the topics that `options` select.
     fn topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, SourceTopics>;
 
-    /// The selected topics that exist, but that this client may not see, as far as the source reveals them.
-    fn hidden_topics<'a>(&'a self, _: &'a MirrorOptions) -> SourceFuture<'a, Vec<String>> {
-        Box::pin(async { Ok(Vec::new()) })
-    }
+    /// Whether the last listing lacks selected topics that this client may not see.
+    fn hidden_topics<'a>(&'a self, options: &'a MirrorOptions) -> SourceFuture<'a, HiddenTopics>;
 
-    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, SourceSettings>;
+    /// The settings of a copy while it is mirrored, by their names in Kafka. They include no retention limits, which
+    /// could delete records that the source still has.
+    fn settings<'a>(&'a self, topic: &'a SourceTopic) -> SourceFuture<'a, Vec<ConfigChange>>;
+
+    /// The settings with which a released copy behaves as `topic` does, in a cluster with these defaults.
+    fn settings_at_release<'a>(
+        &'a self,
+        topic: &'a SourceTopic,
+        destination_defaults: &'a [TopicConfig],
+    ) -> SourceFuture<'a, Vec<ConfigChange>>;
+
+    /// Whether the source could leave out groups because of this client's permissions.
+    fn may_hide_groups(&self) -> SourceFuture<'_, bool>;
+
+    /// Lists the groups that have members, whether or not they have committed offsets.
+    fn running_groups(&self) -> SourceFuture<'_, Vec<RunningGroup>>;
 
     /// Lists the consumer groups, with at least their offsets in the topics that `options` select. With
     /// [`MirrorOptions::ends_at_end`], no offset may lack the commit of a transaction that has ended.
@@ -57,6 +73,8 @@ pub struct SourceTopic {
     /// By partition: a number that changes whenever its records may have been rewritten. Empty if there is none.
     pub leader_epochs: Vec<i32>,
     pub is_compacted: bool,
+    /// The limits that are enforced: none, unless the cleanup policy includes `delete`.
+    pub retention: Retention,
     /// The topic's only consumer deletes the records that it has processed, so the mirror may skip them.
     pub is_trimmed_by_its_consumer: bool,
     /// As [`Topic::mirror_of`](crate::Topic::mirror_of).
@@ -76,13 +94,18 @@ impl SourceTopic {
     }
 }
 
-/// The settings that the copy of a topic gets, by their names in Kafka.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct SourceSettings {
-    pub configs: Vec<ConfigChange>,
-    /// These apply from the cutover on. Before it, they could delete records that the source still has.
-    pub retention: Vec<ConfigChange>,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HiddenTopics {
+    None,
+    /// At least this one is hidden.
+    Including(String),
+    /// The source does not rule out that it hides a selected topic.
+    Possible,
 }
+
+pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+pub const TIMESTAMP_LIMIT_SETTINGS: [&str; 2] = ["message.timestamp.before.max.ms", "message.timestamp.after.max.ms"];
+pub const RETENTION_SETTINGS: [&str; 2] = ["retention.ms", "retention.bytes"];
 
 /// The settings that matter only in a compacted topic.
 pub const COMPACTION_SETTINGS: [&str; 6] = [
@@ -97,10 +120,26 @@ pub const COMPACTION_SETTINGS: [&str; 6] = [
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SourceGroup {
     pub name: String,
-    pub has_members: bool,
     /// The caller may not read the group's offsets, so `topics` is empty.
     pub is_unreadable: bool,
     pub topics: Vec<SourceGroupTopic>,
+}
+
+/// A group that has members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunningGroup {
+    pub name: String,
+    pub reads: ReadTopics,
+}
+
+/// The topics that the members of a group read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReadTopics {
+    Named(Vec<String>),
+    /// The mirror cannot describe a group of this type, such as `share`.
+    Unknown {
+        group_type: String,
+    },
 }
 
 /// The committed offsets of a group in one topic.

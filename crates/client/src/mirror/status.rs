@@ -20,7 +20,7 @@ pub struct MirrorStatus {
     pub partitions: Vec<PartitionStatus>,
     /// The topics whose copies cannot continue, as far as this shows without a write.
     pub failed_topics: FailedTopics,
-    /// The topics that need no copying, because their copies are writable and have all records of the source.
+    /// The topics that need no copying, because their copies are writable and have the last records of the source.
     pub released_topics: Vec<String>,
 }
 

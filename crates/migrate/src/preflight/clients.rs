@@ -3,6 +3,7 @@
 use super::{Report, Severity, acls};
 use crate::brokers::check_code;
 use crate::groups::{self, any_acl};
+use crate::members::may_have_members;
 use crate::source::KafkaSource;
 use seedlog_client::mirror::source::SourceGroup;
 use seedlog_client::mirror::{MirrorError, MirrorOptions, Source as _};
@@ -50,6 +51,9 @@ pub(super) async fn check_groups(
         let of_type = listed.iter().filter(|group| group.group_type.eq_ignore_ascii_case(group_type));
         report.add_for(Severity::Warning, text, &Vec::from_iter(of_type.map(|group| group.name.as_str())));
     }
+    let running = listed.iter().filter(|it| it.group_type.eq_ignore_ascii_case("share") && may_have_members(it));
+    let text = "the cutover is refused while these share groups have members";
+    report.add_for(Severity::Obstacle, text, &Vec::from_iter(running.map(|group| group.name.as_str())));
 
     groups.retain(|group| !group.topics.is_empty());
     groups

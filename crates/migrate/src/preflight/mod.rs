@@ -2,11 +2,13 @@
 //! the copy finds those that seedlog cannot accept.
 
 mod acls;
+mod brokers;
 mod capacity;
 mod clients;
 mod topics;
 
 pub use acls::{AclTranslation, WithheldAcl};
+pub use brokers::BrokerSettings;
 pub use capacity::Capacity;
 
 use crate::source::KafkaSource;
@@ -49,6 +51,8 @@ pub struct Report {
     /// The users that have a SCRAM password or an ACL. Kafka cannot export their passwords.
     pub users: Vec<String>,
     pub acls: AclTranslation,
+    /// Those of the first broker. `None` if Kafka does not say.
+    pub broker_settings: Option<BrokerSettings>,
 }
 
 impl Report {
@@ -56,8 +60,8 @@ impl Report {
         self.findings.push(Finding { severity, text: text.into() });
     }
 
-    pub fn obstacle_count(&self) -> usize {
-        self.findings.iter().filter(|finding| finding.severity == Severity::Obstacle).count()
+    pub fn count(&self, severity: Severity) -> usize {
+        self.findings.iter().filter(|finding| finding.severity == severity).count()
     }
 
     /// Adds one finding for all `names`, if there are any.
@@ -82,11 +86,15 @@ pub async fn check(source: &KafkaSource, options: &MirrorOptions, capacity: &Cap
     let mut report = Report::default();
 
     let sizes = topics::read_sizes(source, options, &mut report).await;
+    if sizes.is_none() {
+        topics::check_visible(source, options, &mut report).await;
+    }
     topics::check(source, &topics, sizes.as_ref(), capacity, &mut report);
     topics::check_readable(source, &topics, &mut report).await;
     let groups = clients::check_groups(source, options, &mut report).await;
     clients::check_access(source, &mut report).await;
     clients::check_quotas(source, &mut report).await;
+    brokers::check(source, &mut report).await;
     capacity.check(&topics, sizes.as_ref(), &groups, &mut report);
     Ok(report)
 }

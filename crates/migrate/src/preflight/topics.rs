@@ -2,12 +2,12 @@
 
 use super::{Capacity, Report, Severity};
 use crate::fetch;
-use crate::settings::TopicSettings;
+use crate::settings::KafkaSettings;
 use crate::sizes::PartitionSizes;
 use crate::source::KafkaSource;
 use seedlog_api::MAX_MESSAGE_BYTES;
-use seedlog_client::mirror::MirrorOptions;
-use seedlog_client::mirror::source::SourceTopic;
+use seedlog_client::mirror::source::{HiddenTopics, SourceTopic};
+use seedlog_client::mirror::{MirrorOptions, Source as _};
 use seedlog_kafka::NO_UUID;
 use seedlog_records::DEFAULT_TOPIC;
 use seedlog_state::settings::ConfigKey;
@@ -27,14 +27,25 @@ pub(super) async fn read_sizes(
     Some(sizes)
 }
 
+/// Without the sizes, only the cutover's own test can show that no topic is hidden.
+pub(super) async fn check_visible(source: &KafkaSource, options: &MirrorOptions, report: &mut Report) {
+    if options.topics.is_empty() && source.hidden_topics(options).await == Ok(HiddenTopics::Possible) {
+        let text = "Kafka may hide topics from this client; allow Describe on the cluster, or name the topics";
+        report.add(Severity::Obstacle, text);
+    }
+}
+
 pub(super) async fn check_readable(source: &KafkaSource, topics: &[SourceTopic], report: &mut Report) {
     let metadata = source.last_metadata();
-    let mut unreadable = Vec::new();
+    let (mut unreadable, mut unknown) = (Vec::new(), Vec::new());
     for topic in topics {
-        if fetch::is_denied(&source.brokers, &metadata, topic).await {
-            unreadable.push(topic.name.as_str());
+        match fetch::is_denied(&source.brokers, &metadata, topic).await {
+            Ok(false) => {}
+            Ok(true) => unreadable.push(topic.name.as_str()),
+            Err(_) => unknown.push(topic.name.as_str()),
         }
     }
+    report.add_for(Severity::Unknown, "whether this client may read", &unknown);
     report.add_for(Severity::Obstacle, "this client needs the permission Read on", &unreadable);
 }
 
@@ -58,7 +69,7 @@ pub(super) fn check(
         check_acceptable(topic, settings, report);
     }
 
-    let mut warn = |text: &str, applies: &dyn Fn(&SourceTopic, &TopicSettings) -> bool| {
+    let mut warn = |text: &str, applies: &dyn Fn(&SourceTopic, &KafkaSettings) -> bool| {
         let matching = described.iter().filter(|(topic, settings)| applies(topic, settings));
         report.add_for(Severity::Warning, text, &Vec::from_iter(matching.map(|(topic, _)| topic.name.as_str())));
     };
@@ -96,7 +107,7 @@ pub(super) fn check(
     }
 }
 
-fn check_acceptable(topic: &SourceTopic, settings: &TopicSettings, report: &mut Report) {
+fn check_acceptable(topic: &SourceTopic, settings: &KafkaSettings, report: &mut Report) {
     let SourceTopic { name, partitions, .. } = topic;
     if name == DEFAULT_TOPIC {
         let rule = "seedlog's topic \"default\" has one partition, no compaction and no transactions";
@@ -111,8 +122,7 @@ fn check_acceptable(topic: &SourceTopic, settings: &TopicSettings, report: &mut 
         report.add(Severity::Obstacle, format!("{name:?} has {count} partitions, the limit is {TOPIC_PARTITIONS_MAX}"));
     }
 
-    let copied = settings.for_copy();
-    for change in copied.configs.iter().chain(&copied.retention) {
+    for change in settings.for_released_copy() {
         let Some((key, value)) = ConfigKey::named(&change.name).zip(change.value.as_ref()) else { continue };
         if key.definition().value_type.normalize(value).is_none() {
             report.add(Severity::Obstacle, format!("{name:?} has {}={value}, which seedlog rejects", change.name));

@@ -99,7 +99,7 @@ impl KafkaBroker {
             Api::Metadata => handle!(|request| self.metadata(kafka, request)),
             Api::DescribeConfigs => handle!(describe_configs),
             Api::DescribeAcls => handle!(|_: AclFilter| DescribeAclsResponse::default()),
-            Api::DescribeLogDirs => handle!(|_: DescribeLogDirsRequest| DescribeLogDirsResponse::default()),
+            Api::DescribeLogDirs => handle!(|_: DescribeLogDirsRequest| describe_disk(kafka)),
             Api::ListOffsets => handle!(|request| self.list_offsets(kafka, request)),
             Api::Fetch => handle!(|request| self.fetch(kafka, request)),
             Api::ListGroups => handle!(|_: ListGroupsRequest| self.list_groups(kafka)),
@@ -128,7 +128,7 @@ impl KafkaBroker {
         MetadataResponse {
             brokers: (0..BROKER_COUNT).map(broker).collect(),
             cluster_id: Some("simulated".to_owned()),
-            topics: topics.collect(),
+            topics: topics.filter(|topic| !kafka.hides_a_topic || topic.name.as_deref() != Some(VISITS)).collect(),
             ..MetadataResponse::default()
         }
     }
@@ -195,9 +195,18 @@ impl KafkaBroker {
     }
 
     fn list_groups(&self, kafka: &Kafka) -> ListGroupsResponse {
-        let state = if kafka.group_has_members { "Stable" } else { "Empty" }.to_owned();
-        let group = ListedGroup { name: GROUP.to_owned(), state, ..ListedGroup::default() };
-        ListGroupsResponse { groups: Vec::from_iter((self.id == 1).then_some(group)), ..ListGroupsResponse::default() }
+        let listed = |name: &str, group_type: &str, has_members| ListedGroup {
+            name: name.to_owned(),
+            state: if has_members { "Stable" } else { "Empty" }.to_owned(),
+            group_type: group_type.to_owned(),
+            ..ListedGroup::default()
+        };
+        let groups = match self.id {
+            1 => vec![listed(GROUP, "classic", kafka.group_has_members)],
+            2 if !kafka.features.is_old => vec![listed("workers", "share", kafka.share_group_has_members)],
+            _ => Vec::new(),
+        };
+        ListGroupsResponse { groups, ..ListGroupsResponse::default() }
     }
 }
 
@@ -217,6 +226,8 @@ fn describe_configs(request: DescribeConfigsRequest) -> DescribeConfigsResponse 
             ("retention.ms", &RETENTION_MS.to_string()),
             ("segment.ms", "100"),
             ("delete.retention.ms", "100"),
+            // Only old brokers are asked for this, and they hide nothing.
+            ("authorizer.class.name", ""),
         ];
         let config = |(name, value): (&str, &str)| DescribedConfig {
             config: Config { name: name.to_owned(), value: Some(value.to_owned()) },
@@ -228,6 +239,12 @@ fn describe_configs(request: DescribeConfigsRequest) -> DescribeConfigsResponse 
         }
     };
     DescribeConfigsResponse { resources: request.resources.into_iter().map(describe).collect(), ..Default::default() }
+}
+
+fn describe_disk(kafka: &Kafka) -> DescribeLogDirsResponse {
+    let topic = |name: &&str| ByTopic { name: (*name).to_owned(), partitions: vec![PartitionSize::default()] };
+    let directory = LogDir { topics: kafka.topics.keys().map(topic).collect(), ..LogDir::default() };
+    DescribeLogDirsResponse { directories: vec![directory], ..Default::default() }
 }
 
 fn describe_group(kafka: &Kafka) -> DescribeGroupsResponse {

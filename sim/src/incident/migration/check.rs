@@ -1,4 +1,4 @@
-//! After a cutover, seedlog has what Kafka has: the committed records at their offsets, the live keys, the ends, the
+//! Well after a cutover, seedlog has what Kafka has: the committed records at their offsets, the live keys, the ends, the
 //! group offsets and the retention. All topics are writable.
 
 use super::broker::GROUP;
@@ -21,7 +21,8 @@ pub async fn compare(kafka: &Mutex<Kafka>, seedlog: &Cluster) -> ScriptResult {
 
         for (index, partition) in copy.partitions.iter().enumerate() {
             let offsets = partition.first_offset..partition.next_offset;
-            let mut found = read(&seedlog.topic(name).partition(index as u32), offsets.clone()).await?;
+            let found = read(&seedlog.topic(name).partition(index as u32), offsets.clone()).await?;
+            let mut found: Vec<_> = found.into_iter().map(kafka_record).collect();
             let log = &kafka.lock().topics[name][index];
             expect_eq(&format!("the offsets of {name}/{index}"), offsets, log.start..log.end)?;
 
@@ -39,6 +40,7 @@ pub async fn compare(kafka: &Mutex<Kafka>, seedlog: &Cluster) -> ScriptResult {
 
     let committed = seedlog.topic(ORDERS).committed(GROUP).await?.partitions;
     let kafka = kafka.lock();
+    expect_eq("a share group still reads from Kafka", kafka.share_group_has_members, false)?;
     for (partition, offset) in &kafka.group_offsets {
         let expected = kafka.topics[ORDERS][*partition as usize].end.min(*offset);
         expect_eq("a committed offset", committed[*partition as usize].offset, Some(expected))?;
@@ -46,20 +48,23 @@ pub async fn compare(kafka: &Mutex<Kafka>, seedlog: &Cluster) -> ScriptResult {
     Ok(())
 }
 
-async fn read(partition: &Cluster, mut offsets: Range<u64>) -> ScriptResult<Vec<KafkaRecord>> {
+fn kafka_record(record: Record) -> KafkaRecord {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let convert = |record: Record| KafkaRecord {
+    KafkaRecord {
         offset: record.offset,
         timestamp_ms: record.timestamp_ms.unwrap_or(-1),
         key: text(&record.key.unwrap_or_default()),
         value: (!record.tombstone).then(|| text(&record.value)),
-    };
+    }
+}
+
+pub async fn read(partition: &Cluster, mut offsets: Range<u64>) -> ScriptResult<Vec<Record>> {
     let mut records = Vec::new();
     while !offsets.is_empty() {
         let fetch =
             Fetch { start: Start::Offset(offsets.start), records_max: 1_000, bytes_max: 0, wait: Duration::ZERO };
         let page = partition.fetch_page(fetch).await?;
-        records.extend(page.records.into_iter().map(convert));
+        records.extend(page.records);
         offsets.start = page.next_offset;
     }
     Ok(records)

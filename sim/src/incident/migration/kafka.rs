@@ -34,6 +34,9 @@ pub struct Kafka {
     /// The committed offsets of the only group in [`ORDERS`], by partition.
     pub group_offsets: BTreeMap<u32, u64>,
     pub group_has_members: bool,
+    pub share_group_has_members: bool,
+    /// The mirror may not describe [`VISITS`].
+    pub hides_a_topic: bool,
     pub has_expired_tombstones: bool,
     pub has_truncated: bool,
     pub rng: ChaCha12Rng,
@@ -60,6 +63,8 @@ impl Kafka {
             topics: topics.into(),
             group_offsets: BTreeMap::new(),
             group_has_members: true,
+            share_group_has_members: !is_old && rng.random_bool(0.3),
+            hides_a_topic: !is_old && rng.random_bool(0.3),
             has_expired_tombstones: false,
             has_truncated: false,
             rng,

@@ -2,12 +2,15 @@
 //!
 //! Kafka's applications are busy at first. Then they trickle, and perhaps leave a transaction open for a while. An
 //! impatient operator tries cutovers all along. The first that succeeds must leave an exact copy (`check.rs`), and each
-//! refusal must have a cause.
+//! refusal must have a cause. `from_seedlog.rs` moves a seedlog cluster instead.
 
 mod broker;
 mod check;
+pub mod destination;
+pub mod from_seedlog;
 mod kafka;
 mod log;
+mod operator;
 
 use super::{IncidentContext, ScriptResult, connect};
 use crate::plan::Plan;
@@ -17,18 +20,17 @@ use futures_util::future::join3;
 use kafka::{EMPTY, Kafka, ORDERS, TABLE, VISITS};
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
+use operator::{CutoverOutcome, Operator};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha12Rng;
-use seedlog_client::mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorEvent, MirrorOptions};
+use seedlog_client::mirror::{CutoverObstacle, Mirror, MirrorError, MirrorEvent, MirrorOptions};
 use seedlog_migrate::{KafkaOptions, KafkaSource};
 use seedlog_runtime::{Mutex, clock};
+use std::mem::take;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-
-/// A cutover that takes longer hangs.
-const CUTOVER_TIME_MAX: Duration = Duration::from_secs(90);
 
 struct Migration {
     plan: Arc<Plan>,
@@ -37,12 +39,16 @@ struct Migration {
     buffer_bytes_max: usize,
     /// The applications have stopped, and no transaction is open.
     is_idle: AtomicBool,
+    is_released: AtomicBool,
 }
 
-pub async fn play(IncidentContext { plan, world, nodes, mut rng }: IncidentContext) -> ScriptResult {
+pub async fn play(mut context: IncidentContext) -> ScriptResult {
+    destination::prepare(&mut context).await?;
+    let IncidentContext { plan, world, nodes, mut rng } = context;
     let kafka = Arc::new(Mutex::new(Kafka::new(ChaCha12Rng::from_rng(&mut rng), world.clone())));
     let buffer_bytes_max = 1 << rng.random_range(10..=25);
-    let migration = Arc::new(Migration { plan, world, kafka, buffer_bytes_max, is_idle: AtomicBool::new(false) });
+    let (is_idle, is_released) = Default::default();
+    let migration = Arc::new(Migration { plan, world, kafka, buffer_bytes_max, is_idle, is_released });
 
     let mut machines = broker::start_all(&migration.kafka);
     let mirror = migration.start_mirror(false);
@@ -59,14 +65,16 @@ impl Migration {
         let operating = async {
             self.pause(0..6_000).await;
             self.cut_over_eventually(&[EMPTY]).await?;
-            self.cut_over_eventually(&[]).await
+            let moved = self.cut_over_eventually(&[]).await;
+            self.is_released.store(true, Ordering::Relaxed);
+            moved
         };
         let ((), (), moved) = join3(self.run_applications(), self.inject_faults(mirror, nodes), operating).await;
-        moved?;
+        let operator = moved?;
 
         // Neither a new mirror nor the delayed requests of an old one may change anything.
         Handle::current().restart(mirror);
-        self.pause(2_000..3_000).await;
+        operator.wait_until_well_after_the_release().await;
         wait_until_ready(nodes).await?;
         check::compare(&self.kafka, &connect(&self.plan)).await?;
         self.world.count("migrated");
@@ -110,6 +118,9 @@ impl Migration {
     async fn inject_faults(&self, mirror: NodeId, nodes: &[Node]) {
         for _ in 0..self.random(0..10) {
             self.pause(0..5_000).await;
+            if self.is_released.load(Ordering::Relaxed) {
+                return;
+            }
             if self.random(0..3) == 0 {
                 let node = &nodes[self.random(0..nodes.len() as u64) as usize];
                 node.kill();
@@ -175,58 +186,49 @@ impl Migration {
     }
 
     /// Repeats the cutover of `topics`, or of all, and does what its errors ask for.
-    async fn cut_over_eventually(&self, topics: &[&str]) -> ScriptResult {
+    async fn cut_over_eventually(&self, topics: &[&str]) -> ScriptResult<Operator> {
+        let operator = Operator::new(self.plan.clone(), self.world.clone());
         loop {
             let was_idle = self.is_idle.load(Ordering::Relaxed) || topics == [EMPTY];
-            let cutover = Cutover::new(self.mirror(topics, false));
-            let is_killed = self.random(0..5) == 0;
-            let time_max = if is_killed { Duration::from_millis(self.random(0..11_000)) } else { CUTOVER_TIME_MAX };
-            let attempt = async { cutover.release(&cutover.verify(|event| self.observe(event)).await?).await };
-            let ended = clock::timeout(time_max, attempt).await;
-            self.world.event(format!("the cutover of {topics:?} ends with {ended:?}"));
-
-            match ended {
-                Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) => {
-                    cutover.abort().await?;
-                    self.remedy(error, was_idle).await?;
-                }
-                Err(_) if is_killed => self.world.count("cutover_killed"),
-                Err(late) => return Err(format!("the cutover has {late}").into()),
+            let kill_after = (self.random(0..5) == 0).then(|| Duration::from_millis(self.random(0..11_000)));
+            match operator.cut_over(self.mirror(topics, false), kill_after, |event| self.observe(event)).await? {
+                CutoverOutcome::Released => return Ok(operator),
+                CutoverOutcome::Refused(error) => self.remedy(&operator, error, was_idle).await?,
+                CutoverOutcome::Killed => {}
             }
             self.pause(0..2_000).await;
         }
     }
 
-    async fn remedy(&self, error: MirrorError, was_idle: bool) -> ScriptResult {
+    async fn remedy(&self, operator: &Operator, error: MirrorError, was_idle: bool) -> ScriptResult {
         use CutoverObstacle::*;
         let has_expired_tombstones = self.kafka.lock().has_expired_tombstones;
         match &error {
             MirrorError::CutoverRefused(KeysDiffer { .. }) if has_expired_tombstones => {
                 self.world.count("cutover_met_a_missed_deletion");
-                self.delete_copy(TABLE).await;
+                operator.delete_copy(TABLE).await;
             }
             MirrorError::CutoverRefused(OpenTransaction { .. }) if !was_idle => {
                 self.world.count("cutover_met_an_open_transaction")
             }
             MirrorError::CutoverRefused(TopicChanged { .. } | GroupHasMembers { .. } | GroupChanged { .. })
+            | MirrorError::Closing { .. }
                 if !was_idle =>
             {
                 self.world.count("cutover_met_a_busy_source");
             }
             _ if self.is_due_to_truncation(&error) => {
                 self.world.count("cutover_met_a_diverged_copy");
-                self.delete_copy(ORDERS).await;
+                operator.delete_copy(ORDERS).await;
             }
-            _ => return Err(format!("the cutover has failed without a cause: {error}").into()),
+            MirrorError::CutoverRefused(HiddenTopic { .. }) if take(&mut self.kafka.lock().hides_a_topic) => {
+                self.world.count("cutover_met_a_restricted_client");
+            }
+            MirrorError::CutoverRefused(OpaqueGroup { .. }) if take(&mut self.kafka.lock().share_group_has_members) => {
+                self.world.count("cutover_met_a_share_group");
+            }
+            _ => operator.remedy_at_destination(&error).await?,
         }
         Ok(())
-    }
-
-    /// If this fails, the next cutover asks for it again.
-    async fn delete_copy(&self, topic: &str) {
-        let Ok(copy) = connect(&self.plan).topic(topic).info().await else { return };
-        let deleted = connect(&self.plan).topic(topic).topic_id(copy.id).delete_topic().await.map(drop);
-        self.world.event(format!("the operator deletes the copy of {topic}: {deleted:?}"));
     }
 }

@@ -1,5 +1,6 @@
 //! `seedlog mirror --check`: what would not work in a migration from Kafka.
 
+use super::broker_settings::{self, DestinationSettings, MatchingSettings, node_setting};
 use super::hints::{to_failure, with_hint};
 use crate::commands::acl::commands::{add_user_command, allow_commands, has_allow_command};
 use crate::connect::{self, Connection};
@@ -22,31 +23,35 @@ pub async fn run(
     format: Output,
 ) -> Exit {
     let mut unknown = Vec::new();
-    let capacity = read_capacity(to, &mut unknown).await?;
+    let (capacity, settings) = read_destination(to, &mut unknown).await?;
     let mut report = preflight::check(source, options, &capacity).await.map_err(to_failure)?;
     for text in unknown {
         report.add(Severity::Unknown, text);
     }
 
     // Only the mirror knows its conflicts with the destination's topics. Other obstacles would make it fail too.
-    if report.obstacle_count() == 0 {
+    if report.count(Severity::Obstacle) == 0 {
         let errors =
             mirror.status().await.map_or_else(|error| vec![error], |it| it.failed_topics.into_values().collect());
         errors.iter().for_each(|error| report.add(Severity::Obstacle, with_hint(error)));
     }
+    let matching = broker_settings::compare(&settings, &mut report);
     report.findings.sort_by_key(|finding| finding.severity);
 
     let commands = acl_commands(&mut report.acls);
-    let exit_code =
-        output::result(format, &as_json(&report, &capacity, &commands), &as_text(&report, &capacity, &commands))?;
-    match report.obstacle_count() {
+    let json = as_json(&report, &capacity, &commands, &matching);
+    let exit_code = output::result(format, &json, &as_text(&report, &capacity, &commands, &matching))?;
+    match report.count(Severity::Obstacle) {
         0 => Ok(exit_code),
         count => Err(Failure::new(format!("the check has found {}", counted(count as u64, "obstacle")))),
     }
 }
 
 /// Adds to `unknown` what the nodes do not tell.
-async fn read_capacity(to: &Connection, unknown: &mut Vec<String>) -> Result<Capacity, Failure> {
+async fn read_destination(
+    to: &Connection,
+    unknown: &mut Vec<String>,
+) -> Result<(Capacity, DestinationSettings), Failure> {
     let node = connect::node(to).await?;
     let failed = |error| Failure::call(&node.addr, error);
     let cluster: Cluster = super::cluster_client(to, "--addr")?;
@@ -56,6 +61,8 @@ async fn read_capacity(to: &Connection, unknown: &mut Vec<String>) -> Result<Cap
         ..Capacity::default()
     };
 
+    let topic_defaults = node.client.topic_defaults().await.map_err(failed)?;
+    let mut nodes = Vec::new();
     let dialer = to.credentials.dialer()?;
     for server in &node.members.servers {
         let diagnosed: Result<_, Error> = match connect::client(&server.rpc_addr, &dialer) {
@@ -63,11 +70,15 @@ async fn read_capacity(to: &Connection, unknown: &mut Vec<String>) -> Result<Cap
             _ => node.client.diagnose(true).await,
         };
         match diagnosed {
-            Ok(diagnosis) => limit_to_node(&mut capacity, &diagnosis),
-            Err(error) => unknown.push(format!("the free space and the limits of {}: {error}", server.rpc_addr)),
+            Ok(diagnosis) => nodes.push(diagnosis),
+            Err(error) => unknown.push(format!("the free space and the settings of {}: {error}", server.rpc_addr)),
         }
     }
-    Ok(capacity)
+    nodes.iter().for_each(|diagnosis| limit_to_node(&mut capacity, diagnosis));
+    if capacity.disk_bytes.is_none() && !nodes.is_empty() {
+        unknown.push("the free space of the nodes".to_owned());
+    }
+    Ok((capacity, DestinationSettings { nodes, topic_defaults }))
 }
 
 fn limit_to_node(capacity: &mut Capacity, diagnosis: &DiagnoseResponse) {
@@ -79,10 +90,7 @@ fn limit_to_node(capacity: &mut Capacity, diagnosis: &DiagnoseResponse) {
         let max = metric(&format!("seedlog_limit_max{{limit=\"{limit}\"}}"))?;
         Some(max.saturating_sub(metric(&format!("seedlog_limit_used{{limit=\"{limit}\"}}"))?))
     };
-    let setting = diagnosis.settings.iter().find(|setting| setting.name == "batch-bytes-max");
-    // The value is in TOML.
-    let size = setting.and_then(|setting| setting.value.trim_matches('"').parse().ok());
-    let batch_bytes_max = size.map(|Size(bytes)| bytes);
+    let batch_bytes_max = node_setting(diagnosis, "batch-bytes-max").map(|Size(bytes)| bytes);
 
     let lower = |lowest: &mut Option<u64>, value: Option<u64>| *lowest = lowest.iter().copied().chain(value).min();
     lower(&mut capacity.disk_bytes, metric("seedlog_disk_free_bytes"));
@@ -110,7 +118,7 @@ fn severity_name(severity: Severity) -> &'static str {
     }
 }
 
-fn as_text(report: &Report, capacity: &Capacity, commands: &[String]) -> String {
+fn as_text(report: &Report, capacity: &Capacity, commands: &[String], matching: &MatchingSettings) -> String {
     let Inventory { topics, partitions, groups, group_offsets, bytes } = report.inventory;
     let size = |bytes: Option<u64>| bytes.map_or("unknown".to_owned(), |bytes| HumanBytes(bytes).to_string());
     let mut rows = vec![
@@ -125,6 +133,14 @@ fn as_text(report: &Report, capacity: &Capacity, commands: &[String]) -> String 
     }
     let mut text: String = rows.iter().map(|(name, value)| format!("{name:8}  {value}\n")).collect();
 
+    if !matching.node_settings.is_empty() {
+        text += "\nThese settings match Kafka's. Put them into the configuration file of each node:\n";
+        text.extend(matching.node_settings.iter().map(|line| format!("  {line}\n")));
+    }
+    for command in matching.commands() {
+        text +=
+            &format!("\nThis command sets Kafka's defaults, for all topics without their own values:\n  {command}\n");
+    }
     if !report.users.is_empty() {
         text += "\nKafka cannot export passwords. These commands add the users with new ones:\n";
         text.extend(report.users.iter().map(|user| format!("  {}\n", add_user_command(user))));
@@ -133,13 +149,23 @@ fn as_text(report: &Report, capacity: &Capacity, commands: &[String]) -> String 
         text += "\nThese commands recreate the ACLs. Review them first:\n";
         text.extend(commands.iter().map(|command| format!("  {command}\n")));
     }
-    if report.obstacle_count() == 0 {
-        text += "\nno obstacles found\n";
+    if report.count(Severity::Obstacle) == 0 {
+        text += &format!("\n{}\n", conclusion(report));
     }
     text
 }
 
-fn as_json(report: &Report, capacity: &Capacity, commands: &[String]) -> Value {
+/// The last line of a report without obstacles.
+fn conclusion(report: &Report) -> String {
+    let to_review = (report.count(Severity::Warning) + report.acls.withheld.len()) as u64;
+    match (report.count(Severity::Unknown) as u64, to_review) {
+        (0, 0) => "no obstacles found; records are checked when they are copied".to_owned(),
+        (0, _) => format!("review {} above; records are checked when they are copied", counted(to_review, "finding")),
+        (unknown, _) => format!("the check is incomplete: {} could not be checked", counted(unknown, "item")),
+    }
+}
+
+fn as_json(report: &Report, capacity: &Capacity, commands: &[String], matching: &MatchingSettings) -> Value {
     let Inventory { topics, partitions, groups, group_offsets, bytes } = report.inventory;
     let findings = report.findings.iter().map(|it| json!({ "severity": severity_name(it.severity), "text": it.text }));
     let withheld = report.acls.withheld.iter().map(|it| json!({ "acl": it.description, "reason": it.reason }));
@@ -152,6 +178,8 @@ fn as_json(report: &Report, capacity: &Capacity, commands: &[String]) -> Value {
         "required_bytes": report.required_bytes,
         "free_bytes": capacity.disk_bytes,
         "findings": Value::from_iter(findings),
+        "node_settings": matching.node_settings,
+        "setting_commands": matching.commands(),
         "users": report.users,
         "acl_commands": commands,
         "withheld_acls": Value::from_iter(withheld),

@@ -7,7 +7,7 @@ use crate::failure::{Exit, Failure, INTERRUPTED};
 use crate::output::{self, Output, counted};
 use crate::signals::Signals;
 use seedlog_client::Topic;
-use seedlog_client::mirror::{Cutover, CutoverReport};
+use seedlog_client::mirror::{Cutover, CutoverReport, VerifiedTopic};
 use serde_json::{Map, Value, json};
 use std::io::{self, Write as _};
 use tempfile::NamedTempFile;
@@ -33,12 +33,18 @@ pub async fn run(cutover: Cutover, saves_ends: bool, format: Output) -> Exit {
             seedlog_runtime::select! {
                 () = signals.next() => {}
                 aborted = cutover.abort() => if let Err(error) = aborted {
-                    tracing::warn!("mirrors may skip the topics until you run --cut-over again: {error}");
+                    tracing::warn!("mirrors may skip the topics until you run --abandon-cutover: {error}");
                 },
             }
             Err(failure)
         }
     }
+}
+
+pub async fn abandon(cutover: Cutover, format: Output) -> Exit {
+    let count = cutover.abort().await.map_err(to_failure)?;
+    let text = format!("returned to the mirror: {}\n", counted(count as u64, "topic"));
+    output::change(format, &json!({ "returned_topics": count }), &text)
 }
 
 async fn verify_and_release(cutover: &Cutover, saves_ends: bool) -> Result<CutoverReport, Failure> {
@@ -81,7 +87,7 @@ fn ends(topic: &Topic) -> Vec<u64> {
 }
 
 fn report_json(report: &CutoverReport) -> Value {
-    let topics = report.topics.iter().map(|topic| json!({ "name": topic.copy.name, "ends": ends(&topic.copy) }));
+    let topics = report.topics.iter().map(|topic| json!({ "name": topic.copy.name, "ends": ends(&topic.copy), "trimmed_offsets": topic.trimmed_offsets() }));
     json!({
         "topics": Value::from_iter(topics),
         "released_earlier": report.released_earlier,
@@ -97,12 +103,19 @@ fn report_text(report: &CutoverReport, saves_ends: bool) -> String {
         let topics = counted(report.topics.len() as u64, "topic");
         let groups = counted(report.groups.len() as u64, "group");
         text += &format!("verified and made writable: {topics}, with the offsets of {groups}\n");
+        text +=
+            "compared: the ends and last records of the partitions, the keys of compacted topics, the group offsets\n";
+        let trimmed = report.topics.iter().map(VerifiedTopic::trimmed_offsets).sum();
+        if trimmed > 0 {
+            text += &format!("deleted {} that the source had deleted\n", counted(trimmed, "record"));
+        }
         if saves_ends {
             text += &format!("keep {ENDS_FILE} for a rollback\n");
         }
     }
     if !report.released_earlier.is_empty() {
-        text += &format!("cut over earlier: {}\n", counted(report.released_earlier.len() as u64, "topic"));
+        let topics = counted(report.released_earlier.len() as u64, "topic");
+        text += &format!("already writable, with the last records of the source: {topics}\n");
     }
     for group in &report.groups_ahead {
         text += &format!("the group {group:?} continues from the later offsets that it has committed in seedlog\n");

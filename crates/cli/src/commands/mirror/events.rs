@@ -48,9 +48,12 @@ impl EventLog {
                 tracing::warn!("the source no longer lists the topic {topic:?}; the destination keeps its copy");
             }
             MirrorEvent::Released { topic } => {
-                tracing::info!(topic, "skipping this topic, because it has been cut over")
+                tracing::info!(topic, "skipping this topic: its copy is writable, and has the source's last records")
             }
             MirrorEvent::Verifying => tracing::info!("verifying the copy, and that the source stays idle"),
+            MirrorEvent::CutoverAbandoned => {
+                tracing::warn!("abandoned a cutover, because the source is still being written")
+            }
             MirrorEvent::OffsetsRefused { group, error } => {
                 tracing::warn!(group, "cannot copy the committed offsets: {error}");
                 self.refused_groups.insert(group);
@@ -61,7 +64,7 @@ impl EventLog {
                 }
             }
             MirrorEvent::TopicFailed { topic, error: MirrorError::Closing { .. } } => {
-                tracing::info!(topic, "pausing this topic during its cutover");
+                tracing::info!(topic, "pausing this topic during its cutover; --abandon-cutover ends the pause");
                 self.closing_topics.insert(topic);
             }
             MirrorEvent::TopicFailed { topic, error } => {

@@ -39,7 +39,7 @@ pub fn with_hint(error: &MirrorError) -> String {
             "; a producer may still use the source. Stop it, move its records by hand, and leave the topic out with \
              --exclude"
         }
-        MirrorError::Closing { .. } => "; if that process has died, run --cut-over again",
+        MirrorError::Closing { .. } => "; if that process has ended, run --cut-over again or --abandon-cutover",
         MirrorError::CutoverRefused(obstacle) => cutover_hint(obstacle),
         MirrorError::Unreadable { .. } => "; see --exclude",
         MirrorError::SourceLoginFailed { .. } => "; see --from-user",
@@ -62,12 +62,28 @@ fn cutover_hint(obstacle: &CutoverObstacle) -> &'static str {
     match obstacle {
         NoTopics => "",
         HiddenTopic { .. } => "; allow Read on it, or leave it out with --exclude",
+        MayHideTopics => {
+            "; name the topics with --topic, or allow Describe on all topics and, in Kafka, on the cluster"
+        }
+        MayHideGroups => "; allow Describe on all groups and, in Kafka, Describe on the cluster",
         OpenTransaction { .. } => "; stop its producer, and try again when the transaction has ended or timed out",
         TopicChanged { .. } | Behind { .. } => "; stop its producers, and try again",
-        GroupHasMembers { .. } => "; stop them, and try again when their sessions have expired",
+        GroupHasMembers { .. } | OpaqueGroup { .. } => "; stop them, and try again when their sessions have expired",
         GroupChanged { .. } => "; stop its consumers, and try again",
         GroupUnreadable { .. } => "; allow Describe on all groups",
-        DeletedInCopy { .. } => "; run `seedlog topic delete` for it at the destination, so that it is copied again",
+        DeletedInCopy { .. } => {
+            "; run `seedlog topic delete` for it at the destination, so that it is copied again, or delete the records \
+             at the source too"
+        }
+        RetentionDiffers { .. } => {
+            "; run `seedlog topic set NAME --max-age default --max-bytes default` at the destination, or give the \
+             source the same retention"
+        }
+        UnreadBeyondRetention { .. } => {
+            "; let the group catch up, raise the retention at the source, or delete the group on both sides"
+        }
+        TimestampsWouldChange { .. } => "; run `seedlog cluster raise-level` at the destination",
+        OffsetsOnlyInCopy { .. } => "; run `seedlog group delete` for them at the destination, and try again",
         KeysDiffer { .. } => {
             "; raise the topic's delete.retention.ms at the source, and run `seedlog topic delete` for it at the \
              destination, so that it is copied again"

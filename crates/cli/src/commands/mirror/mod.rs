@@ -1,6 +1,7 @@
 //! `seedlog mirror`: copies topics and group offsets from a seedlog or Kafka cluster to a seedlog cluster. The client
 //! library does the copying; this command adds the flags, progress output, logging and metrics.
 
+mod broker_settings;
 mod check;
 mod cutover;
 mod events;
@@ -41,8 +42,9 @@ clients until --cut-over has verified it. The lag includes records that compacti
 
 --cut-over and --skip-trimmed ask for confirmation; use --yes in scripts.
 
-A copy of a Kafka topic follows its settings and its first offsets, and gets its retention at the cutover. A copy of
-a seedlog topic gets its compaction settings once; trims and retention are not mirrored.
+A copy of a Kafka topic follows its settings and its first offsets. A copy of a seedlog topic gets its compaction
+settings once, and keeps the records that its source deletes. At the cutover, each copy gets the settings, the
+retention and the first offsets of its source.
 
 Consumer group offsets are copied about once a second, and at the end of --once. Users and ACLs are not copied.
 
@@ -95,9 +97,13 @@ pub struct MirrorArgs {
     #[arg(long, group = "mode")]
     pub once: bool,
 
-    /// Copy the rest, verify that the copy is complete and the source idle, and make the topics writable
+    /// Copy the rest, compare both sides, check that the source is idle, and make the topics writable
     #[arg(long, group = "mode", alias = "cutover")]
     pub cut_over: bool,
+
+    /// Return the topics of an unfinished cutover to the mirror
+    #[arg(long, group = "mode")]
+    pub abandon_cutover: bool,
 
     /// Copy at most this many bytes per second, such as 50MiB
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
@@ -118,7 +124,7 @@ pub struct MirrorArgs {
     pub fencing_token: Option<u64>,
 
     /// Serve Prometheus metrics at /metrics on this address, without TLS or a login
-    #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["status", "check", "cut_over"])]
+    #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["status", "check", "cut_over", "abandon_cutover"])]
     pub metrics_addr: Option<String>,
 }
 
@@ -191,6 +197,9 @@ async fn run_between(from: &SourceConnection, to: &Connection, args: MirrorArgs,
     if args.status {
         return status::run(&mirror, format).await;
     }
+    if args.abandon_cutover {
+        return cutover::abandon(Cutover::new(mirror), format).await;
+    }
     if !options.skip_trimmed.is_empty() && !args.yes {
         let deleted = async || {
             let status = mirror.status().await.map_err(to_failure)?;
@@ -200,7 +209,8 @@ async fn run_between(from: &SourceConnection, to: &Connection, args: MirrorArgs,
     }
     if args.cut_over {
         if !args.yes {
-            let warning = "They become writable, and no mirror can continue to copy into them.";
+            let warning = "They get the retention of their sources, lose the records that these have deleted, and become \
+                           writable. No mirror can continue to copy into them.";
             confirm_action("cut over", "changed", "the mirrored topics", warning)?;
         }
         return cutover::run(Cutover::new(mirror), args.source.is_kafka(), format).await;

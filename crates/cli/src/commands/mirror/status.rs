@@ -42,7 +42,7 @@ fn status_json(status: &MirrorStatus) -> Value {
     })
 }
 
-/// Names only the partitions whose copy is not complete.
+/// Names only the partitions whose copy lags.
 fn status_text(status: &MirrorStatus) -> String {
     let mut rows = vec![
         ("source", status.source_id.clone()),
@@ -50,7 +50,7 @@ fn status_text(status: &MirrorStatus) -> String {
         ("partitions", status.partitions.len().to_string()),
         ("lag", counted(status.lag(), "record")),
     ];
-    rows.extend(status.released_topics.iter().map(|topic| ("cut over", topic.clone())));
+    rows.extend(status.released_topics.iter().map(|topic| ("writable", topic.clone())));
     for (topic, error) in &status.failed_topics {
         rows.push(("failed", format!("{topic}: {}", with_hint(error))));
     }

@@ -1,4 +1,5 @@
-//! `seedlog mirror`: copies between clusters whose nodes are killed, and copies that it refuses.
+//! `seedlog mirror`: copies between clusters whose nodes are killed, copies that it refuses, and cutovers.
 
 mod crashes;
+mod cutover;
 mod topics_and_conflicts;

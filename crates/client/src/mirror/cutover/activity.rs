@@ -1,6 +1,6 @@
-//! Detects applications that still use the source during a cutover.
+//! Proves that the cutover sees the whole source, and that no application still uses it.
 
-use crate::mirror::source::{SourceGroup, SourceTopic};
+use crate::mirror::source::{HiddenTopics, ReadTopics, RunningGroup, SourceGroup, SourceTopic};
 use crate::mirror::{CutoverObstacle, Mirror, MirrorError};
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ struct TopicEnds {
 }
 
 impl Mirror {
-    /// Fails if an application is evidently at work.
+    /// Fails if an application is evidently at work, or could be without this client's knowledge.
     pub(super) async fn idle_source(&self) -> Result<IdleSource, MirrorError> {
         let mut topics = BTreeMap::new();
         for topic in self.selected_topics().await? {
@@ -26,9 +26,7 @@ impl Mirror {
             topics.insert(topic.name.clone(), TopicEnds { id: topic.id, ends: topic.ends() });
         }
 
-        if let Some(topic) = self.source.hidden_topics(&self.options).await?.into_iter().next() {
-            return Err(CutoverObstacle::HiddenTopic { topic }.into());
-        }
+        self.check_nothing_is_hidden().await?;
 
         let mut groups = BTreeMap::new();
         for mut group in self.source.groups(&self.options).await? {
@@ -36,15 +34,31 @@ impl Mirror {
                 return Err(CutoverObstacle::GroupUnreadable { group: group.name }.into());
             }
             group.topics.retain(|topic| topics.contains_key(&topic.name));
-            if group.topics.is_empty() {
-                continue;
+            if !group.topics.is_empty() {
+                groups.insert(group.name.clone(), group);
             }
-            if group.has_members {
-                return Err(CutoverObstacle::GroupHasMembers { group: group.name }.into());
-            }
-            groups.insert(group.name.clone(), group);
         }
-        Ok(IdleSource { topics, groups })
+
+        let source = IdleSource { topics, groups };
+        for group in self.source.running_groups().await? {
+            source.check_not_read_by(group)?;
+        }
+        Ok(source)
+    }
+
+    async fn check_nothing_is_hidden(&self) -> Result<(), MirrorError> {
+        // The listing has already failed if it lacks a topic that the options name.
+        if self.options.topics.is_empty() {
+            match self.source.hidden_topics(&self.options).await? {
+                HiddenTopics::None => {}
+                HiddenTopics::Including(topic) => return Err(CutoverObstacle::HiddenTopic { topic }.into()),
+                HiddenTopics::Possible => return Err(CutoverObstacle::MayHideTopics.into()),
+            }
+        }
+        if self.source.may_hide_groups().await? {
+            return Err(CutoverObstacle::MayHideGroups.into());
+        }
+        Ok(())
     }
 }
 
@@ -60,6 +74,18 @@ fn check_no_open_transaction(topic: &SourceTopic) -> Result<(), CutoverObstacle>
 impl IdleSource {
     pub fn has_topic(&self, name: &str) -> bool {
         self.topics.contains_key(name)
+    }
+
+    fn check_not_read_by(&self, RunningGroup { name: group, reads }: RunningGroup) -> Result<(), CutoverObstacle> {
+        match reads {
+            ReadTopics::Unknown { group_type } => Err(CutoverObstacle::OpaqueGroup { group, group_type }),
+            ReadTopics::Named(topics)
+                if self.groups.contains_key(&group) || topics.iter().any(|topic| self.has_topic(topic)) =>
+            {
+                Err(CutoverObstacle::GroupHasMembers { group })
+            }
+            ReadTopics::Named(_) => Ok(()),
+        }
     }
 
     pub fn check_unchanged(&self, later: &IdleSource) -> Result<(), CutoverObstacle> {

@@ -1,26 +1,35 @@
-//! The end of a copy: proves that it is complete, and makes it writable.
+//! The end of a copy: compares it with its source, and makes it writable, so that applications notice no difference.
 //!
-//! 1. The source must be idle: no open transaction, and no member in a group that reads the topics.
+//! 1. The source must be idle, and hide nothing: no open transaction, and no member in a group that reads the topics.
 //! 2. The topics are marked as *closing*, with a random suffix in `mirror_of`. This changes their claim number, so the
 //!    destination refuses the delayed requests of other mirrors, which could rewind a group. These mirrors skip the
 //!    topics from then on.
 //! 3. The remaining records and offsets are copied.
-//! 4. The ends, the last records, the keys of compacted topics and the group offsets of both sides are compared.
+//! 4. The first and last offsets, the last records, the keys of compacted topics and the group offsets of both sides
+//!    are compared. The source's settings must not change a timestamp of the copy, or delete what a group has yet to
+//!    read.
 //! 5. The source must be unchanged since step 1, at least ten seconds later.
-//! 6. `mirror_of` is cleared, on condition that the copy has not changed since step 4.
+//! 6. The copied group offsets are committed again, which restarts their retention.
+//! 7. Each copy gets the first offsets and the settings of its source. `mirror_of` is cleared, on condition that the
+//!    copy has not changed since step 4.
 //!
-//! A failure removes the suffix again. After a crash, another cutover takes the topics over.
+//! A failure removes the suffix again, also that of an earlier cutover that has crashed. So does a mirror that sees new
+//! records at the source (`reopen.rs`).
 
 mod activity;
+mod groups;
 mod keys;
+mod settings;
 mod verify;
 
 use super::claim::end_offset_sum;
-use super::pair::{CLOSING_MARK, origin_of};
+use super::pair::{CLOSING_MARK, closing_suffix_of, cluster_of};
 use super::{Mirror, MirrorError, MirrorEvent, Progress, Side};
 use crate::cluster::{BACKOFF_MIN, next_backoff};
+use crate::error::Error;
 use rand::RngExt as _;
-use seedlog_api::v1::{ConfigChange, MirrorConditions, Topic, TopicChange};
+use seedlog_api::ApiError;
+use seedlog_api::v1::{CommitOffsetsRequest, ConfigChange, MirrorConditions, Topic, TopicChange};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
@@ -40,7 +49,7 @@ pub struct Cutover {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct CutoverReport {
     pub topics: Vec<VerifiedTopic>,
-    /// The topics that an earlier cutover has released, and to which the source has added nothing since.
+    /// The topics whose copies are already writable, and have the last records of the source.
     pub released_earlier: Vec<String>,
     /// The copies of topics that the source has deleted. They stay read-only.
     pub deleted_at_source: Vec<String>,
@@ -48,15 +57,26 @@ pub struct CutoverReport {
     pub groups: Vec<String>,
     /// Those that keep the later offsets which their consumers have committed at the destination.
     pub groups_ahead: Vec<String>,
+    /// The copied offsets of the groups without members.
+    commits: Vec<CommitOffsetsRequest>,
 }
 
-/// A complete copy.
+/// A copy that can be released.
 #[derive(Debug, Clone, PartialEq)]
 pub struct VerifiedTopic {
     /// As it was verified. Its partitions end where those of the source end.
     pub copy: Topic,
     /// The settings that the copy gets when it is released.
-    retention: Vec<ConfigChange>,
+    settings: Vec<ConfigChange>,
+    /// Where the partitions of the source begin.
+    first_offsets: Vec<u64>,
+}
+
+impl VerifiedTopic {
+    /// The number of offsets that the source has deleted and the copy still has. The release deletes them.
+    pub fn trimmed_offsets(&self) -> u64 {
+        self.copy.partitions.iter().zip(&self.first_offsets).map(|(copy, first)| first - copy.first_offset).sum()
+    }
 }
 
 impl Cutover {
@@ -71,8 +91,8 @@ impl Cutover {
         self.mirror.progress()
     }
 
-    /// Takes the topics from all other mirrors, copies the rest, and proves that nothing is missing. This takes at least
-    /// ten seconds.
+    /// Takes the topics from all other mirrors, copies the rest, and compares both sides. This takes at least ten
+    /// seconds.
     ///
     /// # Errors
     /// [`MirrorError::CutoverRefused`] with the first obstacle, and the errors of [`Mirror::run`].
@@ -81,9 +101,12 @@ impl Cutover {
         let before = retry(|| mirror.idle_source()).await?;
         let idle_until = clock::now() + IDLE_TIME;
 
-        mirror.run(&mut report).await?;
-        report(MirrorEvent::Verifying);
-        let verified = retry(|| mirror.verify_copies(&before)).await;
+        let verified = async {
+            mirror.run(&mut report).await?;
+            report(MirrorEvent::Verifying);
+            retry(|| mirror.verify_copies(&before)).await
+        };
+        let verified = verified.await;
 
         // A source that is still in use explains a difference best.
         if verified.is_ok() {
@@ -94,25 +117,45 @@ impl Cutover {
         verified
     }
 
-    /// Makes the verified copies writable.
+    /// Makes the verified copies writable, with the settings of their sources. This **deletes** the records that the
+    /// sources have deleted.
     ///
     /// # Errors
     /// If a copy has changed since it was verified, or the destination fails. Some topics may be writable then. Another
     /// cutover releases the others.
     pub async fn release(&self, report: &CutoverReport) -> Result<(), MirrorError> {
+        self.mirror.for_each_concurrent(&report.commits, |commit| retry(|| self.commit_again(commit))).await?;
         self.mirror.for_each_concurrent(&report.topics, |topic| retry(|| self.release_topic(topic))).await
     }
 
-    async fn release_topic(&self, VerifiedTopic { copy, retention }: &VerifiedTopic) -> Result<(), MirrorError> {
+    /// A group's retention counts from its last commit, and the mirror commits only the offsets that change.
+    async fn commit_again(&self, commit: &CommitOffsetsRequest) -> Result<(), MirrorError> {
+        self.mirror.destination.cluster.commit_offsets(commit.clone()).await.map_err(|error| match error {
+            Error::Server(ApiError::StaleClaim { name, .. } | ApiError::NotMirrored { name }) => {
+                MirrorError::Closing { topic: name }
+            }
+            Error::Unsettled { last } => MirrorError::OutOfStep { error: *last },
+            error => MirrorError::from_call(Side::Destination)(error),
+        })
+    }
+
+    async fn release_topic(&self, topic: &VerifiedTopic) -> Result<(), MirrorError> {
+        let VerifiedTopic { copy, settings, first_offsets } = topic;
+        let client = self.mirror.destination.cluster.topic(&copy.name).topic_id(copy.id);
+        for ((number, partition), &first_offset) in (0..).zip(&copy.partitions).zip(first_offsets) {
+            if partition.first_offset < first_offset {
+                client.partition(number).trim(first_offset).await.map_err(MirrorError::from_call(Side::Destination))?;
+            }
+        }
+
         let conditions =
             MirrorConditions { end_offset_sum: Some(end_offset_sum(copy)), ..self.mirror.conditions(copy) };
         let change = TopicChange {
             mirror_of: Some(String::new()),
-            configs: retention.clone(),
+            configs: settings.clone(),
             mirror_conditions: Some(conditions),
             ..TopicChange::default()
         };
-        let client = self.mirror.destination.cluster.topic(&copy.name).topic_id(copy.id);
         let Err(error) = client.set_topic(change).await else { return Ok(()) };
 
         // This attempt or an earlier one may have succeeded without a response.
@@ -126,29 +169,34 @@ impl Cutover {
         }
     }
 
-    /// Returns the topics that are not released yet to the other mirrors.
+    /// Returns the selected topics that are not released yet to the mirrors, whichever cutover of this source has
+    /// taken them. Returns their number.
     ///
     /// # Errors
-    /// If the destination fails. The topics then stay closed until the next cutover.
-    pub async fn abort(&self) -> Result<(), MirrorError> {
-        retry(|| self.reopen_topics()).await
-    }
-
-    async fn reopen_topics(&self) -> Result<(), MirrorError> {
+    /// If a cluster fails. Some topics may then stay closed.
+    pub async fn abort(&self) -> Result<usize, MirrorError> {
         let mirror = &self.mirror;
-        let mut closing = mirror.destination.list_topics().await?.topics;
-        closing.retain(|copy| copy.mirror_of.ends_with(&mirror.closing_suffix));
-        mirror.for_each_concurrent(&closing, |copy| self.reopen_topic(copy)).await
+        // The source may be down, and only the topics of other cutovers need its id.
+        let own_count =
+            retry(|| self.reopen(|copy| closing_suffix_of(&copy.mirror_of) == mirror.closing_suffix)).await?;
+        if retry(|| self.closing_copies()).await?.is_empty() {
+            return Ok(own_count);
+        }
+        let source_id = retry(|| mirror.source.topics(&mirror.options)).await?.cluster_id;
+        Ok(own_count + retry(|| self.reopen(|copy| cluster_of(&copy.mirror_of) == source_id)).await?)
     }
 
-    async fn reopen_topic(&self, copy: &Topic) -> Result<(), MirrorError> {
-        let change = TopicChange {
-            mirror_of: Some(origin_of(&copy.mirror_of).to_owned()),
-            mirror_conditions: Some(self.mirror.conditions(copy)),
-            ..TopicChange::default()
-        };
-        let client = self.mirror.destination.cluster.topic(&copy.name).topic_id(copy.id);
-        client.set_topic(change).await.map(drop).map_err(MirrorError::from_call(Side::Destination))
+    async fn closing_copies(&self) -> Result<Vec<Topic>, MirrorError> {
+        let mut copies = self.mirror.destination.list_topics().await?.topics;
+        copies.retain(|copy| self.mirror.options.selects(&copy.name) && !closing_suffix_of(&copy.mirror_of).is_empty());
+        Ok(copies)
+    }
+
+    async fn reopen(&self, applies_to: impl Fn(&Topic) -> bool) -> Result<usize, MirrorError> {
+        let mut copies = self.closing_copies().await?;
+        copies.retain(applies_to);
+        self.mirror.for_each_concurrent(&copies, |copy| self.mirror.reopen(copy)).await?;
+        Ok(copies.len())
     }
 }
 
