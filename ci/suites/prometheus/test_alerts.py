@@ -74,7 +74,7 @@ def overload_compaction(cluster, prometheus) -> None:
 def hold_up_erasure(cluster, prometheus, follower) -> None:
     """The earlier causes have deleted topics."""
     follower.kill()
-    cluster.seedlog("cluster", "erasure", "--delay=1s")
+    cluster.seedlog("cluster", "erasure", "--delay=1s", "--yes")
     prometheus.wait_for_alert("SeedlogErasureOverdue", "seedlog")
     cluster.seedlog("cluster", "erasure", "--delay=never")
     cluster.start()

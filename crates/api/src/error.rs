@@ -181,9 +181,9 @@ errors! {
     /// The leader is busy with another membership change.
     #[error("another membership change is in progress; try again later")]
     ChangeInProgress = "CHANGE_IN_PROGRESS", FailedPrecondition, 412;
-    /// The leader rejected the membership change, and the voters are unchanged. After a rejected replacement, the new
-    /// node may remain a learner.
-    #[error("the membership change was refused: {what}")]
+    /// The leader rejected a change of the membership or an erasure, and the voters are unchanged. After a rejected
+    /// replacement, the new node may remain a learner.
+    #[error("the change was refused: {what}")]
     ChangeRefused { what: String } = "CHANGE_REFUSED", FailedPrecondition, 412;
     /// The request needs a client certificate signed by the client CA. The HTTP status is not 401, which would prompt
     /// for a password.

@@ -122,7 +122,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_restarting_task_runs_again_after_a_panic_and_not_after_its_end() {
-        let task = spawn_restarting_with("flaky", 0, async |mut runs| {
+        let task = spawn_restarting_with("flaky", 0, async |mut runs: KeptState<u32>| {
             *runs += 1;
             assert_eq!(*runs, 2);
         });

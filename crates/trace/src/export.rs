@@ -33,7 +33,8 @@ impl Exporter {
     /// `spans` is the receiver that came with the tracer.
     pub fn start(tracer: Tracer, spans: mpsc::Receiver<Vec<Span>>, targets: ExportTargets) -> Exporter {
         let (finish, finished) = oneshot::channel();
-        Exporter { finish, task: spawn_restarting_with("trace export", (tracer, spans, targets, finished), run) }
+        let export = Export { tracer, spans, targets, finish: finished };
+        Exporter { finish, task: spawn_restarting_with("trace export", export, run) }
     }
 
     /// Exports the spans that are waiting, and ends. Gives up after two seconds.
@@ -49,8 +50,16 @@ impl Exporter {
     }
 }
 
-async fn run(mut kept: KeptState<(Tracer, mpsc::Receiver<Vec<Span>>, ExportTargets, oneshot::Receiver<()>)>) {
-    let (tracer, spans, ExportTargets { collector, file, instance }, finish) = &mut *kept;
+/// The state of the task, which survives a panic.
+struct Export {
+    tracer: Tracer,
+    spans: mpsc::Receiver<Vec<Span>>,
+    targets: ExportTargets,
+    finish: oneshot::Receiver<()>,
+}
+
+async fn run(mut export: KeptState<Export>) {
+    let Export { tracer, spans, targets: ExportTargets { collector, file, instance }, finish } = &mut *export;
     let mut collector = collector.clone().map(|endpoint| Collector::new(endpoint, instance));
 
     let mut is_finishing = false;

@@ -117,7 +117,7 @@ impl LogStore {
     /// Makes the log start after `checkpoint`. The change is durable when this function returns.
     pub async fn install(&self, checkpoint: Checkpoint) -> io::Result<()> {
         let last = checkpoint.last;
-        self.queue.ask(|done| WriterRequest::Install { checkpoint, done }).await?;
+        self.queue.ask(|done| WriterRequest::Install { checkpoint: Box::new(checkpoint), done }).await?;
         let mut recent = self.shared.recent();
         if let Some(last) = last {
             recent.install(last);

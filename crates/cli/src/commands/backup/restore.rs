@@ -117,7 +117,8 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
 
     let text = format!(
         "{}restored these records, up to {}\n\
-         start the first node of the new cluster: seedlog agent --data-dir {}\n",
+         start the first node of the new cluster with its usual settings, including TLS and --bootstrap-expect:\n  \
+         seedlog agent --data-dir {}\n",
         report::topics_table(&topics),
         moment::format_timestamp(time_ms as i64),
         dir.display(),

@@ -22,7 +22,8 @@ returns when all members are done, and exits with 1 if it cannot confirm that. T
 if you interrupt the command.
 
 Back up first: a backup cannot copy the erased part of the log afterwards. Existing backups and mirrors keep their
-own copies of the deleted records.
+own copies of the deleted records. Values that compaction has not reached yet, the records of aborted transactions
+and the rest of a partly trimmed batch do not count as deleted, and remain.
 
 Examples:
   seedlog cluster erase-deleted
@@ -43,7 +44,8 @@ pub struct EraseDeletedArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Deleted records stay in the log's files until all older files are removed. If that has not happened after the delay,
-the cluster erases them by rewriting all live records. `seedlog cluster erase-deleted` does so at once.
+the cluster erases them by rewriting all live records. `seedlog cluster erase-deleted` does so at once. The command
+asks before it shortens the delay, because an erasure may then begin right away.
 
 Examples:
   seedlog cluster erasure
@@ -52,6 +54,10 @@ pub struct ErasureArgs {
     /// Set how long deleted records wait for their erasure, such as 7d, or `never`; initially 30d
     #[arg(long, value_name = "TIME")]
     pub delay: Option<Delay>,
+
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
 
     #[command(flatten)]
     pub connection: Connection,
@@ -79,12 +85,17 @@ pub async fn show_or_set(args: ErasureArgs, format: Output) -> Exit {
     let connection = ClusterConnection { servers: args.connection, timeout: None };
     let node = connect::node(&connection.servers).await?;
     let addr = node.addr.clone();
-    if let Some(Delay { ms }) = args.delay {
-        node.client.set_erasure_delay(ms).await.map_err(|error| Failure::change(&addr, error))?;
-    }
-
+    let client = node.client.clone();
     let (cluster, _) = connect::cluster_of(node, &connection).await?;
-    let erasure = cluster.erasure().await.map_err(|error| Failure::call(&addr, error))?;
+    let mut erasure = cluster.erasure().await.map_err(|error| Failure::call(&addr, error))?;
+    if let Some(Delay { ms }) = args.delay {
+        if let Some(shorter) = ms.filter(|ms| !args.yes && erasure.delay_ms.is_none_or(|current| *ms < current)) {
+            let warning = "Older deletions are erased soon, and only a backup that has them can restore them.";
+            question::confirm_action("shorten", "changed", &format!("the delay to {}", Age(shorter)), warning)?;
+        }
+        client.set_erasure_delay(ms).await.map_err(|error| Failure::change(&addr, error))?;
+        erasure = cluster.erasure().await.map_err(|error| Failure::call(&addr, error))?;
+    }
     output::result(format, &as_json(&erasure), &as_text(&erasure))
 }
 
@@ -107,7 +118,8 @@ pub async fn erase_deleted(args: EraseDeletedArgs, format: Output) -> Exit {
     wait_until_erased(&cluster, timeout)
         .await
         .map_err(|why| Failure::new(format!("the erasure is not known to be complete, and continues: {why}")))?;
-    output::change(format, &json!({ "is_erased": true }), "all members have erased the deleted records\n")
+    let text = "all members have erased the deleted records; see --help for what remains\n";
+    output::change(format, &json!({ "is_erased": true }), text)
 }
 
 /// Shows the progress of the slowest member. Fails with the reason after `timeout` without any progress.

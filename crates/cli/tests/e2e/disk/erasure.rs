@@ -65,11 +65,13 @@ fn the_delay_runs_out_although_no_record_is_left() {
     delete_secret(&node.rpc);
     json_of(&node, &["topic", "delete", "orders", "--yes"]);
     assert!(json_of(&node, &["cluster", "erasure", "--delay", "never"])["delay_ms"].is_null());
-    let too_short = run(&["cluster", "erasure", "--delay", "0s", "--addr", &node.rpc], b"");
+    let unconfirmed = run(&["cluster", "erasure", "--delay", "1s", "--addr", &node.rpc], b"");
+    assert!(text(&unconfirmed.stderr).contains("nothing was changed"), "{unconfirmed:?}");
+    let too_short = run(&["cluster", "erasure", "--yes", "--delay", "0s", "--addr", &node.rpc], b"");
     assert!(text(&too_short.stderr).contains("at least one second"), "{too_short:?}");
     assert!(has_secret(dir.path()));
 
-    json_of(&node, &["cluster", "erasure", "--delay", "2s"]);
+    json_of(&node, &["cluster", "erasure", "--yes", "--delay", "2s"]);
     within(SOON, || json_of(&node, &["cluster", "erasure"])["oldest_deletion_age_ms"].is_null().then_some(()));
     assert!(!has_secret(dir.path()));
 }
@@ -91,7 +93,7 @@ fn a_member_that_has_not_erased_is_named_and_becomes_overdue() {
     assert!(said.contains(cluster.text(paused, "name")) && said.contains("does not respond"), "{said}");
     assert!(has_secret(dir));
 
-    must(&["cluster", "erasure", "--delay", "1s", "--addr", addr], b"");
+    must(&["cluster", "erasure", "--yes", "--delay", "1s", "--addr", addr], b"");
     let status = || text(&run(&["status", "--addr", addr], b"").stdout);
     within(SOON, || status().contains("the erasure of deleted records is overdue").then_some(()));
 
@@ -109,14 +111,14 @@ fn a_restored_cluster_completes_the_erasure_of_its_backup() {
     let node = Node::start(&data);
     delete_secret(&node.rpc);
     // The backup is taken while an erasure waits for it.
-    json_of(&node, &["cluster", "erasure", "--delay", "3s"]);
+    json_of(&node, &["cluster", "erasure", "--yes", "--delay", "3s"]);
     within(SOON, || (json_of(&node, &["cluster", "erasure"])["is_running"] == true).then_some(()));
     json_of(&node, &["cluster", "erasure", "--delay", "never"]);
     json_of(&node, &["backup", "create", backup.to_str().unwrap()]);
 
     must(&["backup", "restore", backup.to_str().unwrap(), restored.to_str().unwrap()], b"");
     let node = Node::start(&restored);
-    json_of(&node, &["cluster", "erasure", "--delay", "1s"]);
+    json_of(&node, &["cluster", "erasure", "--yes", "--delay", "1s"]);
     within(SOON, || json_of(&node, &["cluster", "erasure"])["oldest_deletion_age_ms"].is_null().then_some(()));
     assert!(!has_secret(&restored));
     assert_orders_are_intact(&node.rpc);

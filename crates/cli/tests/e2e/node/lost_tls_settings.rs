@@ -27,8 +27,11 @@ fn a_data_directory_that_was_used_with_tls_needs_a_flag_to_start_without() {
     User::of(&node.rpc).with_certificate(&certs, "root-client").must("produce -m secret");
     node.kill();
 
-    for command in ["agent --insecure", "agent", "dev --insecure"] {
-        let line = format!("{command} --data-dir data --bind-addr 127.0.0.1:0 --rpc-port 0 --http-addr 127.0.0.1:0");
+    user.must("cluster recover --from data recovered --yes");
+    for (command, dir) in
+        [("agent --insecure", "data"), ("agent", "data"), ("dev --insecure", "data"), ("agent --insecure", "recovered")]
+    {
+        let line = format!("{command} --data-dir {dir} --bind-addr 127.0.0.1:0 --rpc-port 0 --http-addr 127.0.0.1:0");
         let mut refused = Process::start("refused", &mut user.command(&line));
         assert_eq!(within(SOON, || refused.child.try_wait().unwrap()).code(), Some(2), "{command}");
         assert!(refused.log.read().contains("start once with --drop-access-control"), "{command}");

@@ -43,7 +43,7 @@ pub enum WriterRequest {
     },
     /// Installs a snapshot from the leader, so that the log starts after `checkpoint`.
     Install {
-        checkpoint: Checkpoint,
+        checkpoint: Box<Checkpoint>,
         done: ReplySender,
     },
     /// Closes the segment that contains this entry. Later entries go into a new segment.

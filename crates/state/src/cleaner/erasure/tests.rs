@@ -78,7 +78,8 @@ impl Log {
 
 #[test]
 fn only_an_entry_that_leaves_unreadable_records_starts_the_delay() {
-    let cases: [(&str, bool, fn(&mut Log)); 8] = [
+    type Step = fn(&mut Log);
+    let cases: [(&str, bool, Step); 8] = [
         ("an append", false, |log| log.append(None)),
         ("a trim without an effect", false, |log| log.trim(0)),
         ("a relocation", false, |log| log.relocate(Relocation::default())),

@@ -70,6 +70,7 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
 
     let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?;
     new.copy_log(&from).map_err(|error| new_dir::incomplete(&to, error))?;
+    crate::tls_mark::copy(&*disk, &from, &to).map_err(|error| new_dir::incomplete(&to, error))?;
     let (name, rpc_addr) = survivor.name_and_addr();
     let founded = new.finish(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
     let json_output = json!({
