@@ -36,8 +36,9 @@ pub async fn run(args: VerifyBackupArgs, format: Output) -> Exit {
         "bytes": bytes,
     });
 
+    let verdict = if missed_records == 0 { "ok" } else { "undamaged, but incomplete" };
     let text = format!(
-        "ok: {bytes} bytes in {}\n\
+        "{verdict}: {bytes} bytes in {}\n\
          taken    {}\n\
          cluster  {cluster_id}\n\
          missed   {missed_records} records between two backups\n\n{}",

@@ -17,7 +17,7 @@ function stateOf({ gossip, not_ready }) {
   if (gossip?.liveness === "dead") return { tone: "bad", text: `Unreachable for ${elapsed(gossip.gone_ms)}` };
   if (gossip?.liveness === "left") return { tone: "warn", text: `Left ${elapsed(gossip.gone_ms)} ago` };
   if (not_ready) return { tone: "bad", text: "Not ready" };
-  return { tone: "good", text: "Healthy" };
+  return { tone: "good", text: "Not reported down" };
 }
 
 /** The state of the cluster in a few words, from the resource of `/v1/servers`. */
@@ -29,7 +29,7 @@ export function health({ data, error }) {
   if (unhealthy > 0) return { tone: "warn", text: `${unhealthy} of ${count(data.servers.length, "node")} unhealthy` };
   const voters = data.servers.filter((server) => server.role !== "learner").length;
   if (voters === 2) return { tone: "warn", text: "Only two voters" };
-  return { tone: "good", text: "Cluster healthy" };
+  return { tone: "good", text: "No failure reported" };
 }
 
 /** The members, and the other nodes that gossip knows. */

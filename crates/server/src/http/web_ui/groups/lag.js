@@ -5,7 +5,7 @@ import { count, elapsed, number } from "../lib/format.js";
 import { badge } from "../widgets/blocks.js";
 
 const STATUSES = {
-  caught_up: { tone: "good", text: "Caught up", hint: "There are no records to read" },
+  caught_up: { tone: "good", text: "Caught up", hint: "No readable record follows the committed offsets" },
   keeping_up: { tone: "good", text: "Keeping up", hint: "The group commits regularly, and its backlog does not grow" },
   catching_up: { tone: "good", text: "↓ Catching up", hint: "The backlog shrinks" },
   measuring: { tone: "neutral", text: "Measuring…", hint: "This node has not seen enough commits yet" },
