@@ -122,10 +122,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_restarting_task_runs_again_after_a_panic_and_not_after_its_end() {
-        let task = spawn_restarting_with("flaky", 0, async |mut runs: KeptState<u32>| {
+        async fn fail_once(mut runs: KeptState<u32>) {
             *runs += 1;
             assert_eq!(*runs, 2);
-        });
+        }
+        let task = spawn_restarting_with("flaky", 0, fail_once);
         task.await.unwrap();
         assert_eq!(panic_counts()["flaky"], 1);
     }
