@@ -63,7 +63,7 @@ async fn abandon_leave(context: &IncidentContext) -> ScriptResult {
     let after_leave = at_leader.call(&heartbeat(epoch)).await?.error;
     expect_eq("the result of a heartbeat after an abandoned leave", after_leave, ErrorCode::NONE)?;
     sleep(ELECTION_WAIT).await;
-    wait_until_ready(&context.nodes).await
+    Ok(wait_until_ready(&context.nodes).await?)
 }
 
 async fn abandon_commands(context: &mut IncidentContext, node: &Node, name: &str) -> ScriptResult {

@@ -232,7 +232,7 @@ fn a_read_fails_only_at_the_damaged_offset() {
         }
 
         let location = log.writer.state().topics.location(THIN);
-        let count = |from| log.reader.values(location.clone(), from, 6, 9, usize::MAX).map(|read| read.len()).ok();
+        let count = |from| log.reader.read(&location, from..6, 9, usize::MAX).map(|it| it.next_offset - from).ok();
         assert_eq!([0, 4, 5].map(count), [Some(4), None, Some(1)], "relocated: {is_relocated}");
     }
 }

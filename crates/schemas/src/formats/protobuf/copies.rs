@@ -14,7 +14,7 @@ static COMMENT_OR_STRING: LazyLock<Regex> = LazyLock::new(|| {
         .expect("the pattern is constant")
 });
 
-/// Returns `text` with only the first range of each `extensions` statement that has options. No reader needs the ranges.
+/// Returns `text` without the options of its `extensions` statements, which no reader needs.
 ///
 /// # Errors
 /// If the name in an `extend` block is too long.
@@ -23,20 +23,26 @@ pub fn without_copies(text: &str) -> Result<String, DecodeError> {
     let mut kept = text.as_bytes().to_vec();
 
     let mut start = 0;
+    // The number of open brackets within such options.
+    let mut depth = 0usize;
     for head in code.split_inclusive(|byte| b";{}[]".contains(byte)) {
-        let after = |word: &[u8]| head.windows(word.len()).position(|it| it == word);
-        if head.ends_with(b"[")
-            && let Some(keyword) = after(b"extensions")
-            && let Some(comma) = head[keyword..].iter().position(|byte| *byte == b',')
-        {
-            kept[start + keyword + comma..start + head.len() - 1].fill(b' ');
+        let last = |word: &[u8]| head.windows(word.len()).rposition(|it| it == word);
+        // A field or an option can have this name, too.
+        let is_statement = last(b"extensions").is_some_and(|at| !head[at..].iter().any(|byte| b"=:".contains(byte)));
+        let end = start + head.len();
+        if depth > 0 {
+            kept[start..end].fill(b' ');
+            depth = depth + usize::from(head.ends_with(b"[")) - usize::from(head.ends_with(b"]"));
+        } else if is_statement && head.ends_with(b"[") {
+            kept[end - 1] = b' ';
+            depth = 1;
         }
 
         let name_bytes = head.iter().filter(|byte| !byte.is_ascii_whitespace()).count();
-        if head.ends_with(b"{") && after(b"extend").is_some() && name_bytes > FULL_NAME_BYTES_MAX {
+        if head.ends_with(b"{") && last(b"extend").is_some() && name_bytes > FULL_NAME_BYTES_MAX {
             return Err(DecodeError::new(format!("a name has {name_bytes} bytes, the limit is {FULL_NAME_BYTES_MAX}")));
         }
-        start += head.len();
+        start = end;
     }
     Ok(String::from_utf8(kept).expect("only whole characters between two ASCII ones are replaced"))
 }
@@ -46,15 +52,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_stay_with_one_range_whatever_hides_the_others() {
+    fn the_options_of_ranges_are_removed_whatever_hides_them() {
         for between in ["", "/* ; [ \" */", "// ; ' \u{e4}\n", "\u{b}"] {
             let text = format!(
                 "option (a) = {{ b: '[ \\' /*' }}; message M {{ map<int32, M> extensions = 1 [deprecated = true];
-                 {between} extensions 10 {between}, 20 to 30, {between} 40 [(o) = 1, (o) = 2]; extensions 50, 60; }}"
+                 {between} extensions 10 {between}, 20 to 30, {between} 40 [(o) = {{ a: [1] }}, (o) = ']']; extensions 50, 60; }}"
             );
             let file = protox::file::File::from_source("a", &without_copies(&text).unwrap()).unwrap();
             let message = &file.file_descriptor_proto().message_type[0];
-            assert_eq!(message.extension_range.iter().map(|it| it.start()).collect::<Vec<_>>(), [10, 50, 60], "{text}");
+            let ranges: Vec<_> = message.extension_range.iter().map(|it| (it.start(), it.options.is_some())).collect();
+            assert_eq!(ranges, [10, 20, 40, 50, 60].map(|start| (start, false)), "{text}");
             assert_eq!(message.field[0].name(), "extensions");
         }
     }

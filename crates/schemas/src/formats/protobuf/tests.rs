@@ -152,10 +152,10 @@ fn huge_lengths_and_counts_are_refused() {
 #[test]
 fn the_parser_copies_neither_options_nor_long_names() {
     let options = vec!["(o) = 1"; 100].join(",");
-    let text = format!("message M {{ extensions 100, 101, 102 [{options}]; }}");
+    let text = format!("message M {{ extensions 100, 101, 102 to 103 [{options}]; }}");
     let files = files::parse_all(&mut SchemaSource { format: SchemaFormat::Protobuf, text, references: Vec::new() });
     let ranges = files.unwrap().remove(0).message_type.remove(0).extension_range;
-    assert_eq!(ranges.into_iter().flat_map(|range| range.options.unwrap().uninterpreted_option).count(), 100);
+    assert_eq!(ranges.iter().map(|range| range.options.is_some()).collect::<Vec<_>>(), [false; 3]);
 
     let long_name = vec!["part"; 200].join(" /* ; */ .");
     let refused = schema(&[], &format!("extend {long_name} {{ optional int32 a = 1; }}")).err().unwrap();
