@@ -292,6 +292,7 @@ pub fn agent_config(
     let ip = ip(site, number, moves);
     let mut config = seedlog_agent::Config::new("/data".into(), SocketAddr::new(ip, RPC_PORT));
     config.node_name = name(site, number);
+    config.rack = (number == 2 && plan.seed % 3 == 1).then(|| crate::client::requests::RACK.to_owned());
 
     // Both ways to begin a cluster must be safe when the first node has lost its disk.
     let expects = plan.nodes > 1 && plan.seed % 2 == 1;

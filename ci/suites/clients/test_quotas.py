@@ -5,6 +5,7 @@ The tests check only that the work takes at least as long as the quota demands, 
 
 import base64
 import contextlib
+import functools
 import json
 import os
 import subprocess
@@ -14,14 +15,15 @@ from concurrent.futures import ThreadPoolExecutor
 from clients.libraries.common import Record
 from differential import batches
 from differential.protocol import Exchange, ask, connect
-from fixtures import running, until
+from fixtures import SeedlogCluster, running, until
 from size.probes import metric
 
 BYTES_PER_S = 20_000
+BURST_SECONDS = 10
 RECORD_BYTES = 15_000
-RECORD_COUNT = 5
-# A node grants the quota of one second at once, and admits the last record before it is paid for.
-SECONDS_MIN = (RECORD_COUNT - 1) * RECORD_BYTES / BYTES_PER_S - 1
+RECORD_COUNT = 17
+# A node grants a burst at once, and admits the last record before it is paid for.
+SECONDS_MIN = (RECORD_COUNT - 1) * RECORD_BYTES / BYTES_PER_S - BURST_SECONDS
 
 
 @contextlib.contextmanager
@@ -103,11 +105,37 @@ def test_consumers_that_share_a_quota_take_turns(cluster, topic):
     with connect(leader) as eager, connect(leader) as polite:
         ask(eager, "Produce", 3, acks=-1, topic_data=[{"name": topic, "partition_data": [{"records": records}]}])
         with quota(cluster, "--consumer-rate", BYTES_PER_S):
-            assert fetch(eager).receive()["responses"]
+            until("the burst is used up", lambda: fetch(eager).receive()["throttle_time_ms"] > 0)
             fetch(polite).receive()
             # The eager consumer's next request is already waiting when the debt is paid, and causes a new one.
             assert fetch(eager).receive()["responses"]
             assert fetch(polite).receive()["responses"]
+
+
+def throttle_ms(node, topic: str, record_bytes: int) -> int:
+    """Writes a record on a new connection, and returns the throttle time of the response."""
+    data = [{"name": topic, "partition_data": [{"records": batches.batch(batches.Record(bytes(record_bytes)))}]}]
+    with connect(node) as connection:
+        return ask(connection, "Produce", 8, acks=-1, topic_data=data)["throttle_time_ms"]
+
+
+def test_a_burst_within_the_average_of_ten_seconds_is_not_throttled(topic):
+    with SeedlogCluster(1) as cluster, quota(cluster, "--producer-rate", BYTES_PER_S) as node:
+        cluster.seedlog("topic", "create", topic)
+        assert throttle_ms(node, topic, (BURST_SECONDS - 1) * BYTES_PER_S) == 0
+        assert throttle_ms(node, topic, 2 * BURST_SECONDS * BYTES_PER_S) > 0
+
+
+def test_a_quota_holds_for_all_nodes_together(cluster, topic):
+    def is_throttled(node) -> bool:
+        with connect(node) as connection:
+            return ask(connection, "Fetch", 8, replica_id=-1, topics=[])["throttle_time_ms"] > 0
+
+    cluster.seedlog("produce", "--topic", topic, input=b"x" * 900_000)
+    with quota(cluster, "--consumer-rate", 100) as leader:
+        cluster.seedlog("consume", "--topic", topic, "-n", 1, "--addr", leader.address)
+        for node in cluster.nodes:
+            until(f"{node} throttles the client, too", functools.partial(is_throttled, node))
 
 
 def test_the_command_line_sets_lists_and_deletes_quotas(cluster):

@@ -7,7 +7,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import sun.misc.Signal;
 
 /** A group member as in ../fixtures/groups/consumers.py. An extra argument names the assignment strategy,
- * or is `consumer` for that group protocol. */
+ * is `consumer` for that group protocol, or is a setting such as `client.rack=a`. */
 public class Member {
     public static void main(String[] arguments) throws Exception {
         Set<String> asked = ConcurrentHashMap.newKeySet();
@@ -18,6 +18,8 @@ public class Member {
         if (arguments.length > 4 && arguments[4].equals("consumer")) {
             settings.put("group.protocol", "consumer");
             settings.keySet().removeAll(List.of("session.timeout.ms", "heartbeat.interval.ms"));
+        } else if (arguments.length > 4 && arguments[4].contains("=")) {
+            settings.put(arguments[4].split("=")[0], arguments[4].split("=")[1]);
         } else if (arguments.length > 4) {
             settings.put("partition.assignment.strategy", "org.apache.kafka.clients.consumer." + arguments[4]);
         }

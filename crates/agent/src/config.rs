@@ -16,6 +16,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+const RACK_BYTES_MAX: usize = 255;
+
 /// The settings of a node.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -72,6 +74,8 @@ pub struct Config {
     pub auto_create: AutoCreate,
     /// The default partition count for topics that Kafka clients create through this node.
     pub kafka_partitions: u32,
+    /// The zone of the node, from which Kafka consumers with the same `client.rack` read.
+    pub rack: Option<String>,
     /// While this node is the leader, it deletes the groups that have had neither a member nor a commit for this long.
     pub group_retention: Duration,
     /// The session timeout of the group members that use the consumer protocol.
@@ -137,6 +141,7 @@ impl Config {
             leave_on_stop: false,
             auto_create: AutoCreate::default(),
             kafka_partitions: 1,
+            rack: None,
             group_retention: node.group_retention,
             group_session_timeout: node.group_session_timeout,
             state_limits: node.limits,
@@ -189,6 +194,8 @@ pub enum BadConfig {
          pattern needs a name that can be part of a host name"
     )]
     NoClientAddr { name: String },
+    #[error("rack has {bytes} bytes, the limit is {RACK_BYTES_MAX}")]
+    LongRack { bytes: usize },
     #[error(
         "bootstrap is set without start_join_addrs, and other nodes can reach this node at {at}: if a cluster member \
          lost its disk, this command would bootstrap a second cluster. Use bootstrap_expect with the names of all \
@@ -213,6 +220,7 @@ impl BadConfig {
             BadConfig::Reserve { .. } => "reserve_bytes",
             BadConfig::Expect { .. } | BadConfig::NotExpected { .. } => "bootstrap_expect",
             BadConfig::NoClientAddr { .. } => "node_name",
+            BadConfig::LongRack { .. } => "rack",
             BadConfig::BeginsAlone { .. } | BadConfig::BothBootstraps => "bootstrap",
             BadConfig::NoAdvertised { .. } => "bind_addr",
             BadConfig::NoGossip => "start_join_addrs",
@@ -279,6 +287,9 @@ impl Config {
         )?;
         check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
         check_range("group_session_timeout", self.group_session_timeout.as_secs(), 1, 1800)?;
+        if let Some(bytes) = self.rack.as_ref().map(String::len).filter(|bytes| *bytes > RACK_BYTES_MAX) {
+            return Err(BadConfig::LongRack { bytes });
+        }
 
         self.limits.check()?;
 

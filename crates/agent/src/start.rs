@@ -295,6 +295,7 @@ fn node_config(config: &Config, data_dir: &DataDir, rpc_addr: &str, bootstrap: b
         scrub_pause: config.scrub_pause,
         node_name: config.node_name.clone(),
         dialer: config.dialer.clone(),
+        rack: config.rack.clone(),
         tracer: config.tracer.clone(),
         ..NodeConfig::new(identity.node_id, identity.cluster_id, rpc_addr)
     }

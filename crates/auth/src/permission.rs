@@ -33,6 +33,7 @@ impl Permission {
     pub const DELETE: Permission = Permission::new(&[Admin], Operation::Delete);
     pub const ALTER: Permission = Permission::new(&[Admin], Operation::Alter);
     pub const ALTER_CONFIGS: Permission = Permission::new(&[Admin], Operation::AlterConfigs);
+    pub const REASSIGN: Permission = Permission::on_cluster(&[Admin], Operation::Alter);
     pub const DESCRIBE: Permission = Permission::new(ANY_ACTION, Operation::Describe);
     pub const DESCRIBE_CONFIGS: Permission = Permission::new(ANY_ACTION, Operation::DescribeConfigs);
     /// To see committed offsets, and to search for a timestamp.

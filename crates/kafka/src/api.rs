@@ -52,6 +52,8 @@ macro_rules! with_apis {
             CreatePartitions = 37, 0..=3, 2, CreatePartitionsRequest, CreatePartitionsResponse;
             DeleteGroups = 42, 0..=2, 2, DeleteGroupsRequest, DeleteGroupsResponse;
             IncrementalAlterConfigs = 44, 0..=1, 1, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse;
+            AlterPartitionReassignments = 45, 0..=0, 0,
+                AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
             ListPartitionReassignments = 46, 0..=0, 0,
                 ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse;
             OffsetDelete = 47, 0..=0, NEVER_FLEXIBLE, OffsetDeleteRequest, OffsetDeleteResponse;

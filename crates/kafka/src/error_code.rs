@@ -79,6 +79,7 @@ codes! {
     MEMBER_ID_REQUIRED = 79, false;
     GROUP_MAX_SIZE_REACHED = 81, false;
     FENCED_INSTANCE_ID = 82, false;
+    NO_REASSIGNMENT_IN_PROGRESS = 85, false;
     GROUP_SUBSCRIBED_TO_TOPIC = 86, false;
     INVALID_RECORD = 87, false;
     UNSTABLE_OFFSET_COMMIT = 88, true;

@@ -23,6 +23,8 @@ pub struct NodeConfig {
     pub cluster_id: u128,
     /// The node's name in messages for people.
     pub node_name: String,
+    /// The zone of the node, from which Kafka consumers with the same `client.rack` read.
+    pub rack: Option<String>,
     /// The address at which peers reach this node.
     pub rpc_addr: String,
     /// How this node connects to its peers.
@@ -99,6 +101,7 @@ impl NodeConfig {
             scrub_bytes_per_s: 4 << 20,
             scrub_pause: Duration::from_secs(600),
             leader_wait_max: Duration::from_secs(5),
+            rack: None,
             response_timeout: Duration::from_secs(10),
             tracer: Tracer::default(),
         }

@@ -77,6 +77,7 @@ pub use monitor::status::{Member, Role, Status, broker_id};
 pub use node::Node;
 pub use pauses::StaleRequest;
 pub use peer::addresses::Addresses;
+pub use peer::announce::ANNOUNCE_INTERVAL;
 pub use peer::budget::payload_bytes_max;
 pub use peer::log_start::MemberLog;
 pub use peer::{

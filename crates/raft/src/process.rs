@@ -5,6 +5,7 @@ use crate::audit::RecentCommitters;
 use crate::config::NodeConfig;
 use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
+use crate::peer::announce::Announcements;
 use crate::peer::traffic::TrafficSource;
 use crate::repair::counters::RepairCounters;
 use crate::stop::StopSignal;
@@ -32,5 +33,6 @@ pub(crate) struct ProcessState {
     pub counters: RepairCounters,
     pub ended_calls: EndedCallQueue,
     pub traffic_source: OnceLock<TrafficSource>,
+    pub announcements: Announcements,
     pub recent_committers: RecentCommitters,
 }

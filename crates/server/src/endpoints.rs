@@ -9,6 +9,7 @@ use seedlog_api::ApiError;
 use seedlog_auth::Acl;
 use seedlog_raft::RepairCounters;
 use seedlog_runtime::rpc::Services;
+use seedlog_runtime::supervisor::spawn_restarting;
 use seedlog_runtime::watch;
 use std::sync::Arc;
 
@@ -104,6 +105,8 @@ impl Endpoints {
         let Endpoints { stage, services, healthy, .. } = self;
         services.send(crate::grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
         crate::grpc::spawn_health_reporter(service.clone(), healthy);
+        let announcing = service.clone();
+        spawn_restarting("announcements", move || crate::quotas::exchange_usage(announcing.clone()));
         #[cfg(feature = "http")]
         spawn_samplers(&service);
         stage.send(NodeStage::Serving(service));
@@ -123,8 +126,6 @@ impl Endpoints {
 /// Starts the tasks that keep the recent history of the traffic and of the groups.
 #[cfg(feature = "http")]
 fn spawn_samplers(service: &Service) {
-    use seedlog_runtime::supervisor::spawn_restarting;
-
     let sampled = service.clone();
     spawn_restarting("group sampler", move || crate::progress::sampler::sample(sampled.clone()));
     let sampled = service.clone();

@@ -159,14 +159,15 @@ pub(crate) fn record_count_from(stored: &StoredBatch, offset: u64) -> u64 {
 /// Waits for `event` as long as new records can reach this node.
 ///
 /// # Errors
-/// If the node shuts down or goes out of service. The client then asks another node. Also if the caller's
-/// login is revoked.
+/// If the node shuts down, goes out of service or falls behind. The client then asks another node. Also if the
+/// caller's login is revoked.
 pub(crate) async fn while_serving<T>(service: &Service, event: impl Future<Output = T>) -> Result<T, ApiError> {
     select! {
         () = service.stopping().wait() => Err(ApiError::ShuttingDown),
         output = event => Ok(output),
         revoked = service.revoked() => Err(revoked),
         why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
+        why = service.monitor().fallen_behind() => Err(ApiError::NotReady { what: why.to_string() }),
     }
 }
 

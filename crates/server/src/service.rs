@@ -89,7 +89,7 @@ struct SharedServiceState {
     member_calls: MemberCalls,
     topic_patterns: TopicPatterns,
     limit_warnings: LimitWarnings,
-    quota_buckets: QuotaBuckets,
+    quota_buckets: Arc<QuotaBuckets>,
     throttle_counters: ThrottleCounters,
     backup_reports: BackupReports,
     client_traffic: ClientTraffic,
@@ -140,7 +140,7 @@ impl Service {
             member_calls: MemberCalls::default(),
             topic_patterns: TopicPatterns::default(),
             limit_warnings: LimitWarnings::default(),
-            quota_buckets: QuotaBuckets::default(),
+            quota_buckets: Arc::default(),
             throttle_counters: ThrottleCounters::default(),
             backup_reports: BackupReports::default(),
             client_traffic: ClientTraffic::default(),
@@ -354,7 +354,7 @@ impl Service {
         self.shared.schema_registry.clone()
     }
 
-    pub(crate) fn quota_buckets(&self) -> &QuotaBuckets {
+    pub(crate) fn quota_buckets(&self) -> &Arc<QuotaBuckets> {
         &self.shared.quota_buckets
     }
 

@@ -129,6 +129,11 @@ impl Command {
             | Command::SetTopicDefaults(_)
             | Command::Group { change: GroupChange::UpdateMembers(_), .. } => FeatureLevel::V0_2,
             Command::Erasure(_) => FeatureLevel::V0_3,
+            Command::CreateTopic { settings: change, .. } | Command::SetTopic { change, .. }
+                if change.replication_factor.is_some() =>
+            {
+                FeatureLevel::V0_3
+            }
             #[cfg(feature = "next_version")]
             Command::Next => FeatureLevel::SUPPORTED,
             Command::CreateTopic { .. }

@@ -42,7 +42,9 @@ impl FeatureLevel {
                 "you can use group.protocol=consumer, quotas and topic defaults, and each user and certificate gets its \
                  own share of the cluster's limits",
             ),
-            FeatureLevel::V0_3 => Some("deleted records are erased from the disks by a deadline"),
+            FeatureLevel::V0_3 => Some(
+                "deleted records are erased from the disks by a deadline, and topics keep their declared replication factor",
+            ),
             _ => None,
         }
     }

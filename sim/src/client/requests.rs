@@ -47,6 +47,9 @@ pub fn draw_old_version(api: Api, rng: &mut ChaCha12Rng) -> i16 {
     rng.random_range(oldest..=newest)
 }
 
+/// The rack of some fetches, and of one node in some runs.
+pub const RACK: &str = "zone-a";
+
 /// Varies any Kafka request just before it is sent.
 pub fn vary_kafka_request(request: &mut dyn Any, rng: &mut ChaCha12Rng) {
     if let Some(ProduceRequest { options, .. }) = request.downcast_mut() {
@@ -59,7 +62,7 @@ pub fn vary_kafka_request(request: &mut dyn Any, rng: &mut ChaCha12Rng) {
         fetch.isolation_level = pick(&[fetch.isolation_level, READ_COMMITTED], rng);
         // With 0, the client asks for a fetch session.
         fetch.session_epoch = pick(&[-1, 0], rng);
-        fetch.rack_id = pick(&["", "", "zone-a"], rng).to_owned();
+        fetch.rack_id = pick(&["", "", RACK], rng).to_owned();
     } else if let Some(list) = request.downcast_mut::<ListOffsetsRequest>() {
         list.isolation_level = pick(&[list.isolation_level, READ_COMMITTED], rng);
     } else if let Some(commit) = request.downcast_mut::<TxnOffsetCommitRequest>() {

@@ -12,9 +12,10 @@ use seedlog_client::Quota;
 pub const THROTTLED: u32 = 657;
 pub const THROTTLED_SUBJECT: &str = "throttled";
 
-const BYTES_PER_S: u64 = 4_000;
+const BYTES_PER_S: u64 = 2_000;
+const BURST_S: f64 = 10.0;
 const VALUE_BYTES: usize = 1_500;
-const REQUESTS_PER_SERIES: u64 = 8;
+const REQUESTS_PER_SERIES: u64 = 18;
 /// The clock of a node may run a quarter too fast.
 const CLOCK_RATE_MAX: f64 = 1.25;
 
@@ -121,7 +122,7 @@ impl ThrottledClient {
         (fetched.batches.0.first()?.0 == offset.cast_signed()).then_some(())
     }
 
-    /// The node grants a second's quota at once, and admits the last request before it is paid for. `quota_set_ns` is
+    /// The node grants a burst at once, and admits the last request before it is paid for. `quota_set_ns` is
     /// the time since which the node must have run.
     fn check_series(&self, counter: &str, node: u32, quota_set_ns: u64, began_ns: u64) {
         if !self.context.world.is_ready_since(node, quota_set_ns) {
@@ -129,7 +130,7 @@ impl ThrottledClient {
         }
         let elapsed_s = (now_ns() - began_ns) as f64 / 1e9;
         let paid_bytes = (REQUESTS_PER_SERIES - 1) * VALUE_BYTES as u64;
-        if paid_bytes as f64 > BYTES_PER_S as f64 * (CLOCK_RATE_MAX * elapsed_s + 1.0) {
+        if paid_bytes as f64 > BYTES_PER_S as f64 * (CLOCK_RATE_MAX * elapsed_s + BURST_S) {
             let what =
                 format!("node {node} served {paid_bytes} bytes in {elapsed_s:.3} s, and the quota is {BYTES_PER_S}");
             self.context.fail("limits", what);

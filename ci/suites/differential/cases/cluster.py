@@ -101,6 +101,30 @@ def sizes(run):
     run.compare("all topics", topics=None)
 
 
+def compare_reassignment(run, label, lists, topic=None):
+    partitions = [{"partition_index": number, "replicas": replicas} for number, replicas in lists.items()]
+    run.compare(label, topics=[{"name": topic or run.topic, "partitions": partitions}])
+
+
+@case("AlterPartitionReassignments", short=True)
+def invalid_reassignments(run):
+    run.create_topic()
+    brokers = list(run.system.nodes)
+    compare_reassignment(run, "the same brokers", {0: brokers})
+    compare_reassignment(run, "unknown partition", {0: brokers, 1: brokers})
+    compare_reassignment(run, "unknown topic", {0: brokers}, run.missing)
+    for label, replicas in {"unknown broker": [99], "twice": brokers[:1] * 2, "none": [], "cancel": None}.items():
+        compare_reassignment(run, label, {0: replicas})
+
+
+@case("AlterPartitionReassignments")
+def lengths(run):
+    run.create_topic(partitions=2)
+    brokers = list(run.system.nodes)
+    compare_reassignment(run, "some partitions", {0: brokers[:2]})
+    compare_reassignment(run, "all partitions", {0: brokers[:2], 1: brokers[1:]})
+
+
 @case("ListPartitionReassignments", short=True)
 def none_in_progress(run):
     run.create_topic()

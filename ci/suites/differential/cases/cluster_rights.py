@@ -46,6 +46,13 @@ def rights_to_describe_sizes(run):
     compare_rights(run, [on_cluster("DESCRIBE")], {"topics": [{"topic": run.topic, "partitions": [0]}]})
 
 
+@rights_case("AlterPartitionReassignments")
+def rights_to_reassign(run):
+    run.create_topic()
+    partitions = [{"partition_index": 0, "replicas": list(run.system.nodes)}]
+    compare_rights(run, [on_cluster("ALTER")], {"topics": [{"name": run.topic, "partitions": partitions}]})
+
+
 @rights_case("ListPartitionReassignments")
 def rights_to_list_reassignments(run):
     compare_rights(run, [on_cluster("DESCRIBE")], {"topics": None})

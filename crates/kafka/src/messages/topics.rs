@@ -147,6 +147,30 @@ messages! {
         is_future: bool,
     }
 
+    AlterPartitionReassignmentsRequest {
+        timeout_ms: i32,
+        topics: Vec<ByTopic<NewReplicas>>,
+    }
+
+    NewReplicas {
+        partition: i32,
+        /// `None` cancels the partition's reassignment.
+        broker_ids: Option<Vec<i32>>,
+    }
+
+    AlterPartitionReassignmentsResponse {
+        throttle_time_ms: i32,
+        error: ErrorCode,
+        error_message: Option<String>,
+        topics: Vec<ByTopic<ReassignedPartition>>,
+    }
+
+    ReassignedPartition {
+        partition: i32,
+        error: ErrorCode,
+        error_message: Option<String>,
+    }
+
     ListPartitionReassignmentsRequest {
         timeout_ms: i32,
         /// `None` means all partitions.

@@ -99,6 +99,11 @@ impl Monitor {
         status::status(&metrics, &self.node)
     }
 
+    /// The id of the leader, if that is another node.
+    pub fn other_leader(&self) -> Option<u64> {
+        self.node.server_metrics().borrow_watched().current_leader.filter(|id| *id != self.node.config().node_id)
+    }
+
     /// As [`Node::stop_reason`].
     pub fn stop_reason(&self) -> Option<StopReason> {
         self.node.stop_reason()

@@ -148,6 +148,10 @@ impl ContactTracker {
         self.lock().behind.is_behind(applied, clock::now(), timeout)
     }
 
+    pub fn has_fallen_behind(&self) -> bool {
+        self.lock().behind.has_fallen_behind()
+    }
+
     pub fn set_unreachable(&self, leader: Option<Vote>) {
         self.lock().unreachable = leader;
     }

@@ -15,11 +15,13 @@
 //! - `history.rs`: stops a follower whose leader has lost committed entries.
 //! - `ping.rs`, `stuck.rs`, `apply_lag.rs`: detect one-way connectivity, stuck replication and slow followers.
 //! - `traffic.rs`, `log_start.rs`: ask all members for their traffic, and for how far they have purged.
+//! - `announce.rs`: tells all members this node's rack, and the quota usage of its clients.
 //! - `wire.rs`: converts between openraft's types and the protobuf messages.
 
 mod ack_timeout;
 mod acknowledged;
 pub mod addresses;
+pub mod announce;
 mod append;
 mod append_window;
 pub mod apply_lag;

@@ -270,6 +270,12 @@ impl Raft for PeerService {
         respond(self.node(received(request)?.route.as_ref())?.monitor().own_traffic())
     }
 
+    async fn announce(&self, request: Request<v1::AnnounceRequest>) -> Result<Response<v1::AnnounceResponse>, Status> {
+        let request = received(request)?;
+        self.node(request.route.as_ref())?.group.process.announcements.receive(request);
+        respond(v1::AnnounceResponse {})
+    }
+
     async fn log_start(&self, request: Request<v1::LogStartRequest>) -> Result<Response<v1::LogStartResponse>, Status> {
         let request = received(request)?;
         respond(self.node(request.route.as_ref())?.monitor().own_log_start(request.end_index))

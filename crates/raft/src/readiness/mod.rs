@@ -36,6 +36,8 @@ pub(crate) struct ReadinessFlags {
     restored_records: Option<u64>,
     /// Wakes the callers of [`Monitor::out_of_service`](crate::Monitor::out_of_service).
     is_out_of_service: watch::Sender<bool>,
+    /// Wakes the callers of [`Monitor::fallen_behind`].
+    has_fallen_behind: watch::Sender<bool>,
     /// This node has caught up with a leader since it started or was last out of service.
     has_caught_up: AtomicBool,
     /// This node has been without a leader for longer than an election takes.
@@ -54,6 +56,7 @@ impl ReadinessFlags {
             has_formed: AtomicBool::new(false),
             restored_records,
             is_out_of_service: watch::channel(false).0,
+            has_fallen_behind: watch::channel(false).0,
             has_caught_up: AtomicBool::new(false),
             is_leader_silent: AtomicBool::new(false),
             is_disk_stalled: AtomicBool::new(false),
@@ -123,6 +126,18 @@ impl Monitor {
                 None => clock::sleep(self.node.config().heartbeat).await,
             }
         }
+    }
+
+    /// Whether this follower knows that it applies the leader's entries seconds late. Its readers must go elsewhere.
+    pub fn has_fallen_behind(&self) -> bool {
+        *self.node.group.readiness.has_fallen_behind.borrow()
+    }
+
+    /// Returns when [`Monitor::has_fallen_behind`] holds.
+    pub async fn fallen_behind(&self) -> NotReadyReason {
+        // The channel cannot close, because this node has the sender.
+        let _ = self.node.group.readiness.has_fallen_behind.subscribe().wait_for(|is_behind| *is_behind).await;
+        NotReadyReason::CatchingUp
     }
 
     /// Whether another node has told this one that the cluster has removed it.
@@ -428,6 +443,9 @@ async fn check_periodically(node: &Node) {
         leaderless_since = is_leaderless.then(|| leaderless_since.unwrap_or_else(clock::now));
         let is_silent = leaderless_since.is_some_and(|since| clock::now() - since > node.config().election_max());
         readiness.is_leader_silent.store(is_silent, Ordering::Relaxed);
+
+        let is_behind = why == Some(NotReadyReason::CatchingUp) && node.peers().contact().has_fallen_behind();
+        readiness.has_fallen_behind.send_if_modified(|was| std::mem::replace(was, is_behind) != is_behind);
 
         let is_ready = why.is_none();
         let is_out_of_service = why.is_some_and(|why| why.is_lasting()) && !node.known_addresses().is_empty();

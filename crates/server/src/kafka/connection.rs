@@ -16,8 +16,8 @@ use super::turns::ConnectionTurns;
 use super::versions::{self, ClientSoftware};
 use super::{
     acls, alter_configs, commits, consumer_heartbeat, create_topics, delete_offsets, describe_configs,
-    describe_consumer_groups, describe_transactions, groups, members, metadata, offsets, quorum, quotas, topics,
-    transactions, users,
+    describe_consumer_groups, describe_transactions, groups, members, metadata, offsets, quorum, quotas, redirects,
+    replicas, topics, transactions, users,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
@@ -239,6 +239,7 @@ impl Connection {
             Api::DescribeTransactions => respond!(describe_transactions::describe),
             Api::DescribeProducers => respond!(describe_transactions::describe_producers),
             Api::Fetch => {
+                redirects::check_may_stay(service, version)?;
                 respond!(|handler, request| {
                     let client = FetchingClient { id: client_id.as_deref().unwrap_or_default(), software, throttle };
                     fetch::fetch(handler, request, fetches, leader_change, client, frame.wait_for_input()).await
@@ -250,7 +251,8 @@ impl Connection {
             Api::DeleteTopics => respond!(topics::delete),
             Api::DeleteRecords => respond!(topics::delete_records),
             Api::DescribeLogDirs => respond!(topics::describe_log_dirs),
-            Api::ListPartitionReassignments => respond!(topics::list_reassignments),
+            Api::AlterPartitionReassignments => respond!(replicas::reassign),
+            Api::ListPartitionReassignments => respond!(replicas::list_reassignments),
             Api::DescribeConfigs => respond!(describe_configs::describe),
             Api::AlterConfigs => respond!(alter_configs::replace),
             Api::IncrementalAlterConfigs => respond!(alter_configs::change),

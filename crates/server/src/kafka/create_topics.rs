@@ -5,7 +5,8 @@ use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::uuid;
-use super::topics;
+use super::{replicas, topics};
+use crate::service::Service;
 use crate::topics::configs::key_named;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
@@ -54,20 +55,9 @@ async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) ->
 
 fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, KafkaError> {
     let service = &handler.service;
-    if !topic.assignments.is_empty() && (topic.partitions != -1 || topic.replication_factor != -1) {
-        let what = "with assigned replicas, the number of partitions and the replication factor must be -1";
-        return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
-    }
-    check_no_replica_assignments(&topic.assignments)?;
-    let factor = topic.replication_factor;
-    let voters = service.voter_count();
-    if factor != -1 && !(1..=voters as i16).contains(&factor) {
-        let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
-        return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
-    }
-
-    let default = service.kafka_partitions().cast_signed();
-    let mut change = partition_increase(0, if topic.partitions == -1 { default } else { topic.partitions })?;
+    let (partitions, factor) = partitions_and_factor(service, topic)?;
+    let replication_factor = factor.filter(|_| replicas::stores_factors(service));
+    let mut change = TopicChange { replication_factor, ..partition_increase(0, partitions)? };
     for Config { name, value } in &topic.configs {
         let key = key_named(name)?;
         let value =
@@ -75,6 +65,26 @@ fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, 
         change.configs.insert(key, service.check_config(key, ConfigChange::Set(value))?);
     }
     Ok(change)
+}
+
+/// The factor is `None` if the client leaves it to the cluster.
+fn partitions_and_factor(service: &Service, topic: &NewTopic) -> Result<(i32, Option<u16>), KafkaError> {
+    let NewTopic { partitions, replication_factor: factor, ref assignments, .. } = *topic;
+    if !assignments.is_empty() {
+        if partitions != -1 || factor != -1 {
+            let what = "with assigned replicas, the number of partitions and the replication factor must be -1";
+            return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
+        }
+        return Ok((assignments.len() as i32, Some(replicas::check_for_new_topic(service, assignments)?)));
+    }
+
+    let voters = service.voter_count();
+    if factor != -1 && !(1..=voters as i16).contains(&factor) {
+        let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
+        return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
+    }
+    let partitions = if partitions == -1 { service.kafka_partitions().cast_signed() } else { partitions };
+    Ok((partitions, factor.try_into().ok()))
 }
 
 /// Describes a new topic. As in Kafka, the details require the permission to describe the topic's settings.
@@ -90,7 +100,7 @@ fn describe_new_topic(handler: &Handler, info: TopicInfo) -> CreatedTopic {
         name: info.name,
         id,
         partitions: info.partitions.len() as i32,
-        replication_factor: service.voter_count() as i16,
+        replication_factor: info.settings.replication_factor.map_or(service.voter_count() as i16, u16::cast_signed),
         configs: Some(describe_configs::of_topic(service, &info.settings).into_iter().map(shortened).collect()),
         ..CreatedTopic::default()
     }
@@ -101,8 +111,12 @@ pub async fn create_partitions(handler: &Handler, request: CreatePartitionsReque
     let mut response = CreatePartitionsResponse::default();
     for NewPartitions { name, count, assignments } in distinct(&request.topics, |topic| &topic.name) {
         let change = |topic: &Topic| {
-            check_no_replica_assignments(assignments.as_deref().unwrap_or_default())?;
-            partition_increase(topic.partitions(), *count)
+            let increase = partition_increase(topic.partitions(), *count)?;
+            // Some clients send an empty list instead of none.
+            if let Some(assignments) = assignments.as_deref().filter(|assignments| !assignments.is_empty()) {
+                replicas::check_for_new_partitions(&handler.service, topic, *count, assignments)?;
+            }
+            Ok(increase)
         };
         let grown = match duplicates.check(name, "topic") {
             Ok(()) => topics::alter_topic(handler, Permission::ALTER, name, request.validate_only, change).await,
@@ -121,9 +135,4 @@ fn partition_increase(existing: u32, wanted: i32) -> Result<TopicChange, KafkaEr
         return Err(KafkaError::new(ErrorCode::INVALID_PARTITIONS, what));
     }
     Ok(TopicChange { partitions: Some(wanted.cast_unsigned()), ..TopicChange::default() })
-}
-
-fn check_no_replica_assignments<T>(assignments: &[T]) -> Result<(), KafkaError> {
-    let what = "replicas cannot be assigned, because each node has all partitions";
-    if assignments.is_empty() { Ok(()) } else { Err(KafkaError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, what)) }
 }

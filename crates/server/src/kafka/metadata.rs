@@ -6,6 +6,7 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use super::operations;
+use super::replicas::declared_factor;
 use super::topic_id::{resolve_uuid, uuid};
 use crate::native::servers::format_cluster_id;
 use seedlog_api::ApiError;
@@ -76,14 +77,11 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
         results.push((wanted, found));
     }
 
-    let Brokers { listed, leader_id, replicas } = Brokers::for_caller(service, is_authorized);
-    let (in_sync_replicas, offline_replicas) = replicas.iter().partition(|id| listed.iter().any(|it| it.id == **id));
-    let partition_template =
-        PartitionMetadata { leader_id, replicas, in_sync_replicas, offline_replicas, ..Default::default() };
+    let brokers = Brokers::for_caller(service, is_authorized);
     let mut response = MetadataResponse {
-        brokers: listed,
+        brokers: brokers.listed.clone(),
         cluster_id: is_authorized.then(|| format_cluster_id(service.cluster_id())),
-        controller_id: leader_id,
+        controller_id: brokers.leader_id,
         ..MetadataResponse::default()
     };
     if request.include_cluster_operations {
@@ -93,7 +91,7 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
     handler.charge_memory(partitions.sum::<usize>() * PARTITION_BYTES).await;
     for (wanted, found) in results {
         response.topics.push(match found {
-            Ok(found) => describe_topic(handler, found, &partition_template, request.include_topic_operations),
+            Ok(found) => describe_topic(handler, found, &brokers, request.include_topic_operations),
             Err(error) => failed_topic(wanted, handler.report_code(error)),
         });
     }
@@ -153,17 +151,17 @@ async fn find_by_name(handler: &Handler, name: &str, creation: &mut AutoCreation
     Ok(NamedTopic { name: name.to_owned(), topic: found? })
 }
 
-/// Builds the metadata of a topic. `partition_template` holds the fields that are equal for all partitions.
-fn describe_topic(
-    handler: &Handler,
-    found: NamedTopic,
-    partition_template: &PartitionMetadata,
-    has_operations: bool,
-) -> TopicMetadata {
-    let numbers = 0..found.topic.partitions().cast_signed();
+fn describe_topic(handler: &Handler, found: NamedTopic, brokers: &Brokers, has_operations: bool) -> TopicMetadata {
+    let factor = declared_factor(&found.topic);
+    let describe_partition = |number: u32| {
+        let replicas = brokers.replicas(factor, number);
+        let (in_sync_replicas, offline_replicas) = replicas.iter().partition(|id| brokers.is_listed(**id));
+        let (partition, leader_id) = (number.cast_signed(), brokers.leader_id);
+        PartitionMetadata { partition, leader_id, replicas, in_sync_replicas, offline_replicas, ..Default::default() }
+    };
     let mut described = TopicMetadata {
         id: uuid(&handler.service, found.topic.id()),
-        partitions: numbers.map(|partition| PartitionMetadata { partition, ..partition_template.clone() }).collect(),
+        partitions: (0..found.topic.partitions()).map(describe_partition).collect(),
         ..TopicMetadata::default()
     };
     if has_operations {

@@ -36,6 +36,7 @@ mod produce;
 mod quorum;
 mod quotas;
 mod redirects;
+mod replicas;
 mod responses;
 mod sasl;
 mod throttle;

@@ -1,5 +1,5 @@
-//! DeleteTopics, DeleteRecords, DescribeLogDirs and ListPartitionReassignments, and a helper for the APIs that alter a
-//! topic. The node waits until each change is committed, and ignores the request's timeout.
+//! DeleteTopics, DeleteRecords and DescribeLogDirs, and a helper for the APIs that alter a topic. The node waits until
+//! each change is committed, and ignores the request's timeout.
 
 use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
@@ -12,8 +12,8 @@ use seedlog_auth::Permission;
 use seedlog_broker::Topic;
 use seedlog_kafka::messages::{
     ByTopic, DeleteRecordsRequest, DeleteRecordsResponse, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic,
-    DescribeLogDirsRequest, DescribeLogDirsResponse, LATEST, ListPartitionReassignmentsRequest,
-    ListPartitionReassignmentsResponse, LogDir, PartitionSize, TopicToDelete, TrimPoint, TrimmedPartition,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, LATEST, LogDir, PartitionSize, TopicToDelete, TrimPoint,
+    TrimmedPartition,
 };
 use seedlog_kafka::{ErrorCode, NO_UUID};
 use seedlog_runtime::buggify::Threshold;
@@ -169,14 +169,4 @@ pub async fn describe_log_dirs(handler: &Handler, request: DescribeLogDirsReques
         directory.usable_bytes = disk.free_bytes.saturating_sub(disk.reserve_bytes).try_into().unwrap_or(i64::MAX);
     }
     DescribeLogDirsResponse { directories: vec![directory], ..DescribeLogDirsResponse::default() }
-}
-
-/// Each node has all partitions, so none is ever being reassigned.
-pub async fn list_reassignments(
-    handler: &Handler,
-    _: ListPartitionReassignmentsRequest,
-) -> ListPartitionReassignmentsResponse {
-    let refusal = handler.check_cluster(Permission::DESCRIBE_CLUSTER).err();
-    let (error, error_message) = handler.report(refusal);
-    ListPartitionReassignmentsResponse { error, error_message, ..Default::default() }
 }

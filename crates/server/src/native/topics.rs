@@ -100,6 +100,7 @@ impl Service {
         Ok(DescribeTopicResponse {
             configs: self.describe_configs(&info.settings),
             blocking_transactions: self.blocking_transactions(info.id),
+            declared_replication_factor: info.settings.replication_factor.map(u32::from),
             topic: Some(topic_message(info)),
             producer: positions.collect(),
             record_bytes_max: limits.record_bytes_max as u64,

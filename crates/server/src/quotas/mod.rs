@@ -1,6 +1,7 @@
 //! Byte-rate quotas. `admin.rs` reads and changes them, and this file enforces them for the clients of this node.
 //!
 //! A client that exceeds its quota is never refused. It runs up a *debt*, and waits until its rate has paid that off.
+//! The nodes tell each other their clients' usage, so a quota holds for the whole cluster. No request waits for that.
 
 mod admin;
 mod buckets;
@@ -11,8 +12,10 @@ use crate::service::Service;
 use buckets::BucketKey;
 use seedlog_api::ApiError;
 use seedlog_auth::Identity;
+use seedlog_raft::ANNOUNCE_INTERVAL;
 use seedlog_runtime::{clock, select};
 use seedlog_state::quotas::{QUOTA_NAME_BYTES_MAX, QuotaKind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -23,7 +26,7 @@ const NATIVE_CLIENT_ID: &str = "";
 /// A waiting call or connection notices a changed quota within this time.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The quota of one client on this node.
+/// The quota of one client.
 pub(crate) struct ClientQuota<'a> {
     buckets: &'a QuotaBuckets,
     key: BucketKey,
@@ -123,6 +126,19 @@ impl Service {
         select! {
             () = self.stopping().wait() => Err(ApiError::ShuttingDown),
             () = clock::sleep(duration) => Ok(()),
+        }
+    }
+}
+
+/// Exchanges the usage of quotas with the other nodes, until this one stops. The announcements also carry the racks.
+pub(crate) async fn exchange_usage(service: Service) {
+    let buckets = Arc::clone(service.quota_buckets());
+    service.monitor().set_usage_sink(Box::new(move |usage| buckets.add_usage(usage, clock::now())));
+    loop {
+        let announced = service.monitor().announce(service.quota_buckets().take_usage());
+        select! {
+            () = service.stopping().wait() => return,
+            _ = futures_util::future::join(announced, clock::sleep(ANNOUNCE_INTERVAL)) => {}
         }
     }
 }

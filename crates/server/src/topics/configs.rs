@@ -31,10 +31,12 @@ impl Service {
     }
 
     /// The value for a topic that has not set its own.
-    pub(crate) fn default_config(&self, key: ConfigKey) -> Option<String> {
+    pub(crate) fn default_config(&self, key: ConfigKey, settings: &Settings) -> Option<String> {
         match key {
             ConfigKey::MaxMessageBytes => Some(self.limits().record_bytes_max.to_string()),
-            ConfigKey::MinInSyncReplicas => Some(self.majority().to_string()),
+            ConfigKey::MinInSyncReplicas => {
+                Some(self.majority().min(settings.replication_factor.map_or(usize::MAX, usize::from)).to_string())
+            }
             ConfigKey::InternalSegmentBytes => None,
             _ => Some(key.definition().default.to_owned()),
         }

@@ -20,6 +20,8 @@ pub struct TopicChange {
     pub mirror_of: Option<String>,
     pub configs: BTreeMap<ConfigKey, ConfigChange>,
     pub mirror_conditions: Option<MirrorConditions>,
+    /// Needs level 7.
+    pub replication_factor: Option<u16>,
 }
 
 /// What a mirror has checked before it changes a topic. The state machine refuses the change if this no longer holds.
@@ -88,11 +90,20 @@ enum StoredChange {
     MirrorOf(String),
     Config(ConfigKey, ConfigChange),
     MirrorConditions(MirrorConditions),
+    ReplicationFactor(u16),
 }
 
 impl From<TopicChange> for Vec<StoredChange> {
     fn from(change: TopicChange) -> Vec<StoredChange> {
-        let TopicChange { partitions, fencing_token, token_required, mirror_of, configs, mirror_conditions } = change;
+        let TopicChange {
+            partitions,
+            fencing_token,
+            token_required,
+            mirror_of,
+            configs,
+            mirror_conditions,
+            replication_factor,
+        } = change;
         let mut list = Vec::new();
         list.extend(partitions.map(StoredChange::Partitions));
         list.extend(fencing_token.map(StoredChange::FencingToken));
@@ -100,6 +111,7 @@ impl From<TopicChange> for Vec<StoredChange> {
         list.extend(mirror_of.map(StoredChange::MirrorOf));
         list.extend(configs.into_iter().map(|(key, change)| StoredChange::Config(key, change)));
         list.extend(mirror_conditions.map(StoredChange::MirrorConditions));
+        list.extend(replication_factor.map(StoredChange::ReplicationFactor));
         list
     }
 }
@@ -114,6 +126,7 @@ impl From<Vec<StoredChange>> for TopicChange {
                 StoredChange::TokenRequired(is_required) => change.token_required = Some(is_required),
                 StoredChange::MirrorOf(source) => change.mirror_of = Some(source),
                 StoredChange::MirrorConditions(conditions) => change.mirror_conditions = Some(conditions),
+                StoredChange::ReplicationFactor(factor) => change.replication_factor = Some(factor),
                 StoredChange::Config(key, config) => {
                     change.configs.insert(key, config);
                 }

@@ -42,6 +42,9 @@ pub struct Settings {
     pub cluster_defaults: Arc<Configs>,
     /// See [`TimestampTypes::switches_ms`]. Needs level 6.
     pub timestamp_switches_ms: Arc<[u64]>,
+    /// The number of replicas that a Kafka client has declared, and that Metadata lists. All voters store the records
+    /// regardless. Needs level 7.
+    pub replication_factor: Option<u16>,
 }
 
 /// Kafka's `cleanup.policy`.
@@ -224,6 +227,7 @@ impl Settings {
             mirror_of,
             mirror_claim: self.mirror_claim.wrapping_add(has_new_owner.into()),
             configs: self.changed_configs(change.configs).into(),
+            replication_factor: change.replication_factor.or(self.replication_factor),
             ..self.clone()
         };
         check_config_bytes(changed.configs.values())?;

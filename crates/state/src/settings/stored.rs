@@ -15,6 +15,8 @@ pub(super) enum StoredSetting {
     ClusterDefault(ConfigKey, String),
     /// From level 6 on.
     TimestampSwitches(Vec<u64>),
+    /// From level 7 on.
+    ReplicationFactor(u16),
 }
 
 impl From<Settings> for Vec<StoredSetting> {
@@ -35,6 +37,7 @@ impl From<Settings> for Vec<StoredSetting> {
         if !settings.timestamp_switches_ms.is_empty() {
             list.push(StoredSetting::TimestampSwitches(settings.timestamp_switches_ms.to_vec()));
         }
+        list.extend(settings.replication_factor.map(StoredSetting::ReplicationFactor));
         list
     }
 }
@@ -52,6 +55,7 @@ impl From<Vec<StoredSetting>> for Settings {
                 StoredSetting::Config(key, value) => drop(configs.insert(key, value)),
                 StoredSetting::ClusterDefault(key, value) => drop(defaults.insert(key, value)),
                 StoredSetting::TimestampSwitches(times_ms) => settings.timestamp_switches_ms = times_ms.into(),
+                StoredSetting::ReplicationFactor(factor) => settings.replication_factor = Some(factor),
             }
         }
         Settings { configs: configs.into(), cluster_defaults: defaults.into(), ..settings }

@@ -90,7 +90,7 @@ const ELECTIONS: &str = "only a node with all acknowledged records can become th
 const FILES: &str = "all topics share the node's segment files";
 const SHARE_GROUPS: &str = "seedlog has no share groups";
 const SYNCS: &str = "a majority of the voters syncs each record before it is acknowledged";
-const THROTTLES: &str = "partitions are never reassigned";
+const THROTTLES: &str = "a reassignment moves no records";
 const TIERS: &str = "seedlog has no tiered storage";
 
 // Each row is `key = topic setting / broker setting: support, type, default`. A new row goes to the end.

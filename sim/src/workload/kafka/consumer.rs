@@ -1,6 +1,7 @@
 //! A consumer that fetches as real ones do: each request names all its partitions, and always has the same limits.
 //!
-//! Beside the records, it checks the limits, that each partition gets its turn, and when a response arrives.
+//! Beside the records, it checks the limits, that each partition gets its turn, when a response arrives, and that a
+//! follower sends it back to the leader. It ignores redirects.
 
 use super::*;
 use crate::client::kafka::list_offsets::check_listed;
@@ -9,6 +10,8 @@ use seedlog_client::kafka::messages::{EARLIEST, ListOffsetsRequest, OffsetQuery}
 const MAX_WAIT_MS: u64 = 3_000;
 /// A healthy node responds within this time after it has applied a record. It allows for the point `late_read`.
 const WOKEN_WITHIN_MS: u64 = 1_500;
+/// A follower names the leader this long after the consumer has caught up, at the latest.
+const SENT_BACK_WITHIN_MS: u64 = 2_000;
 
 struct Consumer {
     context: ClientContext,
@@ -25,6 +28,8 @@ struct FetchPosition {
     next: u64,
     /// The responses in a row, on one connection, that left out the records of this partition.
     passed_over: usize,
+    /// Since when a follower has served this partition on the connection, although the consumer had caught up.
+    caught_up_ns: Option<u64>,
 }
 
 pub async fn consume(mut context: ClientContext) {
@@ -34,7 +39,7 @@ pub async fn consume(mut context: ClientContext) {
         while !context.plan.deletes(partition.0) {
             let place = context.world.lock().history.find(partition);
             if let Some((place, topic_id)) = place.zip(session.topic_id(partition.0).await) {
-                positions.push(FetchPosition { place, topic_id, next: 0, passed_over: 0 });
+                positions.push(FetchPosition { place, topic_id, next: 0, passed_over: 0, caught_up_ns: None });
                 break;
             }
             context.back_off().await;
@@ -54,6 +59,7 @@ pub async fn consume(mut context: ClientContext) {
             consumer.session.switch_node();
             for position in &mut consumer.positions {
                 position.passed_over = 0;
+                position.caught_up_ns = None;
             }
         }
         consumer.context.back_off().await;
@@ -127,7 +133,11 @@ impl Consumer {
         for (nth, fetched) in fetched.into_iter().enumerate() {
             self.context.place = self.positions[nth].place;
             match fetched.error {
-                ErrorCode::NONE => self.take(nth, fetched, has_records),
+                ErrorCode::NONE => {
+                    let FetchedPartition { preferred_read_replica, high_watermark, .. } = fetched;
+                    self.take(nth, fetched, has_records);
+                    self.check_sent_back(nth, called_ns, preferred_read_replica, high_watermark.cast_unsigned());
+                }
                 ErrorCode::OFFSET_OUT_OF_RANGE => self.reset(nth).await?,
                 error => {
                     expect_retriable(&self.context, "Fetch", error);
@@ -136,6 +146,25 @@ impl Consumer {
             }
         }
         Some(())
+    }
+
+    /// A consumer that has caught up must not depend on a follower, unless that may be in its rack.
+    fn check_sent_back(&mut self, nth: usize, called_ns: u64, preferred_replica: i32, end: u64) {
+        let (world, node) = (&self.context.world, self.session.caller.node());
+        let has_no_rack = world.agent(node).is_some_and(|agent| agent.node().monitor().rack().is_none());
+        let must_send_back = has_no_rack && world.is_follower(node) && !self.session.uses_old_versions;
+        let FetchPosition { place, next, caught_up_ns, .. } = self.positions[nth];
+
+        let since_ns = caught_up_ns.filter(|ns| must_send_back && world.is_undisturbed_since(node, *ns));
+        if since_ns.is_some_and(|ns| called_ns > ns + SENT_BACK_WITHIN_MS * 1_000_000) {
+            let leader_id = world.leader().map(|(_, leader)| seedlog_raft::broker_id(leader.identity().node_id));
+            if leader_id != Some(preferred_replica) {
+                self.fail("kafka", format!("it has caught up in {place}, and the follower does not name the leader"));
+            }
+            world.count("kafka_consumer_sent_back");
+        }
+        let has_caught_up = must_send_back && next == end;
+        self.positions[nth].caught_up_ns = since_ns.or(has_caught_up.then(now_ns)).filter(|_| preferred_replica < 0);
     }
 
     /// A record of any partition must end the wait.
@@ -164,7 +193,8 @@ impl Consumer {
     fn check_wait(&self, called_ns: u64, fetched: &[FetchedPartition]) {
         let is_at_end = |(fetched, position): (&FetchedPartition, &FetchPosition)| {
             let read = fetched.batches.0.last().map(|(offset, batch)| offset + i64::from(batch.count()));
-            fetched.error == ErrorCode::NONE && read.unwrap_or(position.next.cast_signed()) == fetched.high_watermark
+            let is_served = fetched.error == ErrorCode::NONE && fetched.preferred_read_replica < 0;
+            is_served && read.unwrap_or(position.next.cast_signed()) == fetched.high_watermark
         };
         let bytes: usize = fetched.iter().flat_map(batch_lengths).sum();
         let waited_ms = (now_ns() - called_ns) / 1_000_000;

@@ -34,6 +34,7 @@ impl Workload for Kafka {
         "kafka_sequence_wrapped",
         "kafka_offset_by_time",
         "kafka_fetch_redirected",
+        "kafka_consumer_sent_back",
         "kafka_fetch_of_several_partitions",
     ];
     const WEIGHT: u32 = 3;

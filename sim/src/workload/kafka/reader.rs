@@ -104,9 +104,13 @@ impl PartitionReader {
         }
         if fetched.preferred_read_replica >= 0 {
             world.count("kafka_fetch_redirected");
-            // The reader ignores the redirect, so the node must serve its next fetches.
+            // The reader ignores the redirect, so a leader must serve its next fetches.
+            let node = self.session.caller.node();
             let earlier_ns = self.session.redirected_ns.replace(called_ns);
-            if !fetched.batches.0.is_empty() || earlier_ns.is_some_and(|ns| now_ns() - ns < 30_000_000_000) {
+            let is_recent = |ns| now_ns() - ns < 30_000_000_000 && world.is_undisturbed_since(node, ns);
+            if !fetched.batches.0.is_empty()
+                || (earlier_ns.is_some_and(is_recent) && cfg!(madsim) && !world.is_follower(node))
+            {
                 world.fail("kafka", format!("client {client} was redirected with records, or twice on a connection"));
             }
         }

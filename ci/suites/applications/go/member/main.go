@@ -1,5 +1,5 @@
 // A group member with franz-go, as in ../../../fixtures/groups/consumers.py. The extra argument `consumer` selects that
-// group protocol.
+// group protocol, and `client.rack=NAME` a rack.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -29,6 +30,11 @@ func main() {
 	}
 	if slices.Contains(os.Args[5:], "consumer") {
 		options = append(options, kgo.ServerSideBalancer())
+	}
+	for _, argument := range os.Args[5:] {
+		if rack, isRack := strings.CutPrefix(argument, "client.rack="); isRack {
+			options = append(options, kgo.Rack(rack))
+		}
 	}
 	client := Must(kgo.NewClient(options...))
 	defer client.Close()

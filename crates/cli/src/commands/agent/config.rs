@@ -57,6 +57,7 @@ impl Settings {
         let mut config = Config::new(data_dir, listen_addrs.rpc);
         config.http_addr = listen_addrs.http;
         config.node_name = self.node_name.value.clone();
+        config.rack = self.rack.as_ref().map(|rack| rack.value.trim().to_owned()).filter(|rack| !rack.is_empty());
         config.bootstrap = self.bootstrap.value;
         config.bootstrap_expect = self.bootstrap_expect.as_ref().map_or_else(Vec::new, |names| names.value.0.clone());
         config.dead_server_grace = Duration::from_millis(self.dead_server_grace.value.0);

@@ -27,6 +27,8 @@ settings! {
         data_dir: Option<Setting<PathBuf>>;
         /// Name of this node, unique within the cluster [default: the host name]
         node_name: Setting<String> = machine_name();
+        /// Zone of this node (Kafka's broker.rack); Kafka consumers with the same client.rack read from it
+        rack: Option<Setting<String>>;
         /// Start a new cluster with this node, unless the data directory already has a log; on a non-loopback address,
         /// use bootstrap-expect
         bootstrap: Setting<bool> = false;

@@ -72,6 +72,7 @@ pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
     json["batch_bytes_max"] = described.batch_bytes_max.into();
     json["configs"] = described.configs.iter().map(config_json).collect();
     json["blocking_transactions"] = described.blocking_transactions.iter().map(blocking_json).collect();
+    json["declared_replication_factor"] = described.declared_replication_factor.into();
 
     let qualifier = if described.message_bytes_max().is_some() { " without compression" } else { "" };
     let mut settings = vec![
@@ -92,6 +93,9 @@ pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
     ];
     if topic.is_compacted() {
         settings.insert(2, ("compaction", compaction_text(&topic)));
+    }
+    if let Some(factor) = described.declared_replication_factor {
+        settings.push(("replicas", format!("all voters; Kafka clients see the declared factor of {factor}")));
     }
 
     let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();

@@ -120,6 +120,7 @@ pub const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
     (PEER, "raft.v1.RaftService/Traffic", b"", &[]),
     (PEER, "raft.v1.RaftService/LogStart", b"", &[]),
+    (PEER, "raft.v1.RaftService/Announce", b"", &[]),
 ];
 
 /// Routes that need no permission. Monitoring also reaches the last three without TLS.

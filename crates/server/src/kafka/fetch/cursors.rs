@@ -149,7 +149,9 @@ impl FetchCursors {
 
     /// Whether waiting could add to the response. After an error, a size limit or a redirect, it is sent at once.
     pub fn are_all_at_end(&self) -> bool {
-        self.parts.iter().all(|part| part.as_ref().is_ok_and(|cursor| !cursor.has_unread_records()))
+        self.parts
+            .iter()
+            .all(|part| part.as_ref().is_ok_and(|cursor| !cursor.has_unread_records() && cursor.redirect.is_none()))
     }
 }
 

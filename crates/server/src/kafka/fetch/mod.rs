@@ -14,7 +14,8 @@ mod read;
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
-use super::redirects::{REDIRECT_FROM_VERSION, Redirects};
+use super::redirects::{PartitionRead, ReadRoute, Redirects};
+use super::replicas::declared_factor;
 use super::throttle::Throttle;
 use super::versions::ClientSoftware;
 use crate::read::while_running;
@@ -81,8 +82,7 @@ pub async fn fetch(
     let bytes_max =
         byte_limit(request.max_bytes).min(Budget::current().fetch_bytes()).min(quota_bytes.unwrap_or(usize::MAX));
     let mut size = ResponseSize::new(byte_limit(request.min_bytes), bytes_max);
-    // Each node grants the whole quota, so redirects would multiply it.
-    let mut may_redirect = quota_bytes.is_none();
+    let mut route = None;
     let mut interruption = pin!(interruption);
 
     let mut cursors = FetchCursors::open(handler, &request, leader_change, &mut fetches.is_confirmed).await;
@@ -90,9 +90,9 @@ pub async fn fetch(
         wait_for_change(handler, pending(), deadline, &mut interruption).await;
     }
     while let Some(view) = cursors.take_view(handler).await {
-        if std::mem::take(&mut may_redirect) {
-            redirect_backlog(handler, client.software, &mut cursors.parts, &mut fetches.redirects);
-        }
+        route.get_or_insert_with(|| {
+            redirect(handler, client.software, &request.rack_id, &mut cursors, &mut fetches.redirects)
+        });
         read_partitions(handler, &view, &mut cursors, &mut size, &mut fetches.first_unserved).await;
         if size.has_enough() || !cursors.are_all_at_end() {
             break;
@@ -104,34 +104,40 @@ pub async fn fetch(
         }
     }
 
+    let at_end = cursors.parts.iter().flatten().filter(|cursor| !cursor.has_unread_records());
+    let route = route.unwrap_or(ReadRoute::Stay);
+    fetches.redirects.note_response(&handler.service, &route, at_end.map(|cursor| cursor.partition.id));
+
     let throttle_time_ms = client.throttle.charge(&handler.service, QuotaKind::Consumer, client.id, size.bytes());
     FetchResponse { throttle_time_ms, ..build_response(handler, &request, cursors.parts) }
 }
 
-/// If the client is far behind, redirects its partitions with unread records to the followers, round-robin. A client
-/// sends one fetch at a time to each broker, so it can then process one response while another follower reads the next.
-fn redirect_backlog(
+/// Names another broker for the partitions that this node should not serve.
+fn redirect(
     handler: &Handler,
     software: &ClientSoftware,
-    parts: &mut [CursorOrError],
+    rack: &str,
+    cursors: &mut FetchCursors,
     redirects: &mut Redirects,
-) {
-    if handler.version < REDIRECT_FROM_VERSION || handler.service.monitor().leads().is_none() {
-        return;
+) -> ReadRoute {
+    let backlog_bytes = cursors.parts.iter().flatten().map(FetchCursor::backlog_bytes).fold(0, u64::saturating_add);
+    let route = ReadRoute::of(&handler.service, handler.version, software, rack, backlog_bytes);
+    if matches!(route, ReadRoute::Stay) {
+        return route;
     }
 
-    let cursors = parts.iter().flatten();
-    let backlog_bytes = cursors.map(FetchCursor::backlog_bytes).fold(0, u64::saturating_add);
-    let followers = redirects.followers(&handler.service, software, backlog_bytes);
-    if followers.is_empty() {
-        return;
+    let factors: Vec<_> = cursors.topics.iter().map(|topic| declared_factor(&topic.handle)).collect();
+    for cursor in cursors.parts.iter_mut().flatten() {
+        let read = PartitionRead {
+            id: cursor.partition.id,
+            number: cursor.number,
+            declared_factor: factors[cursor.topic],
+            offset: cursor.next,
+            backlog_bytes: cursor.backlog_bytes(),
+        };
+        cursor.redirect = redirects.target(&handler.service, &route, read);
     }
-
-    for cursor in parts.iter_mut().flatten() {
-        if cursor.backlog_bytes() > 0 && redirects.try_redirect(cursor.partition.id, cursor.next) {
-            cursor.redirect = Some(followers[handler.service.next_redirect() % followers.len()]);
-        }
-    }
+    route
 }
 
 /// Returns true after `change`, and false if the wait has ended for another reason.

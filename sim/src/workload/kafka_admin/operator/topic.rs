@@ -49,11 +49,17 @@ impl Operator {
         let validate_only = self.context.rng.random_bool(0.2);
         let partitions = [-1, 1][self.context.rng.random_range(0..2)];
         let replication_factor = [-1, 1][self.context.rng.random_range(0..2)];
+        let has_level = |(_, agent): &(u32, std::sync::Arc<seedlog_agent::Agent>)| {
+            agent.node().monitor().level() >= seedlog_state::FeatureLevel::V0_3
+        };
+        let agents = self.context.world.agents();
+        let stores_factors = agents.len() >= self.context.plan.nodes as usize && agents.iter().all(has_level);
         let name = SCRATCH_TOPIC.to_owned();
         let topics =
             vec![NewTopic { name, partitions, replication_factor, configs: as_list(&configs), ..NewTopic::default() }];
 
-        let error = self.call(CreateTopicsRequest { topics, timeout_ms: 0, validate_only }).await?.topics[0].error;
+        let created = self.call(CreateTopicsRequest { topics, timeout_ms: 0, validate_only }).await?.topics.pop()?;
+        let error = created.error;
         if error == ErrorCode::TOPIC_ALREADY_EXISTS {
             self.expect_topic(Some(()), |_| ());
             return Some(());
@@ -64,8 +70,23 @@ impl Operator {
         if !validate_only {
             self.expect_topic(Some(u32::try_from(partitions).unwrap_or(DEFAULT_PARTITIONS)), |topic| topic.partitions);
             self.context.world.count("kafka_topic_created");
+            if replication_factor == 1 && stores_factors {
+                self.check_single_replica(created.id).await?;
+            }
         }
         self.list_topics().await
+    }
+
+    /// The replication factor of a new topic reads back from any node.
+    async fn check_single_replica(&mut self, id: seedlog_client::kafka::Uuid) -> Option<()> {
+        self.session.switch_node();
+        let topics = self.call(MetadataRequest { topics: None, ..Default::default() }).await?.topics;
+        // Old versions of the API have no ids, so they could show a later topic of the same name.
+        let created = topics.iter().find(|topic| topic.id == id && !self.session.uses_old_versions);
+        for partition in created.iter().flat_map(|topic| &topic.partitions) {
+            self.expect("the number of replicas", partition.replicas.len(), 1);
+        }
+        Some(())
     }
 
     pub(super) async fn add_partitions(&mut self) -> Option<()> {

@@ -1,0 +1,95 @@
+"""A topic is described with the replication factor that its creation has accepted, as declarative tools expect."""
+
+import pytest
+from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
+from kafka.errors import InvalidReplicationAssignmentError
+
+from differential.protocol import ask, connect, error_codes
+from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.topics import describe_topic, unique_name
+from size.operations import followers
+
+
+def create(admin, *arguments, **options):
+    name = unique_name()
+    admin.create_topics([NewTopic(name, *arguments, **options)])[name].result()
+    return name
+
+
+def replicas(admin, name):
+    partitions = admin.list_topics(name, timeout=30).topics[name].partitions
+    return [partitions[number].replicas for number in sorted(partitions)]
+
+
+def factors(admin, name):
+    return [len(set(ids)) for ids in replicas(admin, name)]
+
+
+def reassign(node, name, lists):
+    partitions = [{"partition_index": number, "replicas": ids} for number, ids in enumerate(lists)]
+    with connect(node) as connection:
+        topics = [{"name": name, "partitions": partitions}]
+        return error_codes(ask(connection, "AlterPartitionReassignments", 0, topics=topics))
+
+
+@pytest.fixture
+def admin(cluster):
+    return AdminClient({"bootstrap.servers": cluster.brokers})
+
+
+def test_each_factor_and_assignment_reads_back(cluster, admin):
+    for factor in 1, 2, 3:
+        name = create(admin, 2, factor)
+        assert factors(admin, name) == [factor] * 2
+        [configs] = admin.describe_configs([ConfigResource("topic", name)]).values()
+        assert configs.result()["min.insync.replicas"].value == str(min(factor, 2))
+
+    first, second, third = admin.list_topics(timeout=30).brokers
+    name = create(admin, 2, replica_assignment=[[first, second], [second, third]])
+    admin.create_partitions([NewPartitions(name, 3, replica_assignment=[[third, first]])])[name].result()
+    assert factors(admin, name) == [2] * 3
+    assert describe_topic(cluster, name)["declared_replication_factor"] == 2
+    assert b"all voters" in cluster.seedlog("topic", "describe", name)
+
+
+def test_a_reassignment_of_all_partitions_changes_the_factor_and_keeps_the_records(cluster, admin):
+    name = create(admin, 2, 1)
+    cluster.seedlog("produce", "-t", name, "-m", "kept")
+    brokers = list(admin.list_topics(timeout=30).brokers)
+
+    assert reassign(cluster.nodes[0], name, [brokers]) == {InvalidReplicationAssignmentError.errno}
+    assert reassign(cluster.nodes[0], name, [brokers, brokers[:2]]) == {InvalidReplicationAssignmentError.errno}
+    assert not reassign(cluster.nodes[0], name, [brokers[1:2]])
+    assert factors(admin, name) == [1, 1]
+
+    assert not reassign(cluster.nodes[0], name, [brokers, brokers])
+    assert factors(admin, name) == [3, 3]
+    assert cluster.seedlog("consume", "-t", name) == b"kept\n"
+
+
+def test_the_factor_outlasts_changes_of_the_membership():
+    with SeedlogCluster(3, [STABLE_LEADER]) as cluster:
+        admin = AdminClient({"bootstrap.servers": cluster.wait_until_ready().address})
+        declared, undeclared = create(admin, 1, 3), create(admin, 1)
+
+        gone = followers(cluster)[0]
+        gone.kill()
+        cluster.nodes.remove(gone)
+        until("the node is removed", lambda: not cluster.try_seedlog("cluster", "remove", gone.name, "--yes").returncode)
+        until("the topic without a factor has two replicas", lambda: factors(admin, undeclared) == [2])
+        partition = admin.list_topics(declared, timeout=30).topics[declared].partitions[0]
+        assert (len(partition.replicas), len(partition.isrs)) == (3, 2)
+
+
+def test_behind_one_address_each_voter_is_a_broker():
+    cluster = SeedlogCluster(3, [STABLE_LEADER])
+    address = cluster.nodes[0].address
+    for node in cluster.nodes:
+        node.command.append(f"--advertise-client-addr={address}")
+    with cluster:
+        admin = AdminClient({"bootstrap.servers": address})
+        name = create(admin, 1, 2)
+        assert replicas(admin, name) == [[0, 1]]
+        assert not reassign(cluster.nodes[0], name, [list(admin.list_topics(timeout=30).brokers)])
+        assert replicas(admin, name) == [[0, 1, 2]]
+        assert describe_topic(cluster, name)["declared_replication_factor"] == 3
