@@ -108,6 +108,10 @@ def changes(run):
         alter("second rate", alteration(user, {CONSUMER_RATE: 2000}))
         alter("remove one", alteration(user, {PRODUCER_RATE: None}))
         alter("remove a missing one", alteration(user, {PRODUCER_RATE: None}))
+        # Strimzi names all of Kafka's quotas in each change.
+        undeclared = dict.fromkeys([PRODUCER_RATE, "request_percentage", "controller_mutation_rate"])
+        alter("remove the undeclared ones", alteration(user, {CONSUMER_RATE: 2500} | undeclared))
+        alter("remove an unknown key", alteration(user, {"speed": None}))
         alter("unknown key beside a valid one", alteration(user, {PRODUCER_RATE: 7, "speed": 1}))
         invalid = [
             alteration({}, {PRODUCER_RATE: 1}),

@@ -140,7 +140,11 @@ fn parse_alteration(
 
     let mut changes: Vec<QuotaChange> = Vec::new();
     for operation in &alteration.operations {
-        let kind = parse_kind(&operation.key)?;
+        let kind = match parse_kind(&operation.key) {
+            // Strimzi removes each of Kafka's quotas that a user does not declare, also those that seedlog lacks.
+            Err(_) if operation.is_removal => continue,
+            parsed => parsed?,
+        };
         if changes.iter().any(|change| change.kind == kind) {
             return Err(invalid(format!("the request changes {} more than once", kind.key())));
         }
