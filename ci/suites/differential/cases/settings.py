@@ -35,7 +35,7 @@ VALUES = {
     "message.timestamp.after.max.ms": ["-1", "1000", "9223372036854775807"],
     "message.timestamp.before.max.ms": ["-1", "1000", "9223372036854775807"],
     "message.timestamp.type": ["CreateTime", "LogAppendTime", "createtime"],
-    "min.cleanable.dirty.ratio": ["-0.1", "0.0001", ".10", "1", "1.1", "NaN"],
+    "min.cleanable.dirty.ratio": ["-0.1", "0.0001", "1.0E-4", "0.001", ".10", "1", "1.1", "NaN"],
     "min.compaction.lag.ms": ["-1", "1000"],
     "min.insync.replicas": ["0", "1", "2", "3"],
     "preallocate": ["TRUE", "1"],

@@ -28,6 +28,8 @@ fn values_are_normalized_or_refused() {
         ("compression.type", "LZ4", None),
         ("compression.gzip.level", "0", None),
         ("min.cleanable.dirty.ratio", "1", Some("1.0")),
+        ("min.cleanable.dirty.ratio", "1.0E-4", Some("1.0E-4")),
+        ("min.cleanable.dirty.ratio", "0.00001", Some("0.00001")),
         ("cleanup.policy", "delete , compact,delete", Some("delete,compact")),
         ("cleanup.policy", "", Some("")),
         ("cleanup.policy", "compact,", None),

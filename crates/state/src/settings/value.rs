@@ -39,7 +39,11 @@ impl ValueType {
             ValueType::Long(min) => integer(min, i64::MAX),
             ValueType::Ratio => {
                 let ratio: f64 = given.parse().ok()?;
-                (0.0..=1.0).contains(&ratio).then(|| format!("{ratio:?}"))
+                // Kafka reports 0.0001 as 1.0E-4. A tool that declares either spelling must find it again.
+                let keeps_spelling = ratio > 0.0 && ratio < 0.001;
+                (0.0..=1.0)
+                    .contains(&ratio)
+                    .then(|| if keeps_spelling { given.to_owned() } else { format!("{ratio:?}") })
             }
             ValueType::OneOf(words) => words.contains(&given).then(|| given.to_owned()),
             ValueType::ListOf(words) => items(given).all(|item| words.contains(&item)).then(|| list(items(given))),
