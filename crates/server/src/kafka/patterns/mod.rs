@@ -1,7 +1,10 @@
 //! [`TopicPatterns`]: finds the topics whose names match the regular expression of a subscription.
 //!
-//! Kafka uses the syntax of RE2, and a pattern must match the whole name. The crate `regex` accepts the same syntax,
-//! except for `\Q...\E`, which is translated here.
+//! As in Kafka, a pattern has the syntax of RE2/J and must match the whole name. `ci/suites/differential` compares
+//! generated patterns with that library.
+
+mod classes;
+mod syntax;
 
 use regex::bytes::{Regex, RegexBuilder};
 use seedlog_runtime::{Mutex, blocking};
@@ -12,6 +15,9 @@ use tokio::sync::Semaphore;
 
 const PATTERN_BYTES_MAX: usize = 8 << 10;
 const COMPILED_BYTES_MAX: usize = 1 << 20;
+/// Bounds the stack of the compiler. A group takes up to four levels: itself, its repetition, an alternation and a
+/// sequence.
+const NESTING_LEVELS_MAX: u32 = 250;
 const CACHE_BYTES_MAX: usize = 1 << 20;
 /// The memory of a cached result besides its pattern and its topics. It also bounds the length of the cache.
 const ENTRY_BYTES: usize = 512;
@@ -92,43 +98,56 @@ fn compile(pattern: &str) -> Result<Regex, String> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(format!("the pattern has {} bytes, the limit is {PATTERN_BYTES_MAX}", pattern.len()));
     }
-    // Topic names are ASCII, and so are the classes of RE2.
-    let build = |text: &str| RegexBuilder::new(text).unicode(false).size_limit(COMPILED_BYTES_MAX).build();
-    let invalid = |error| format!("the pattern \"{pattern:.200}\" is not a valid regular expression: {error}");
-    let translated = escape_quoted(pattern);
-    // The pattern must be valid by itself, or its parentheses could close the group around it.
-    build(&translated).map_err(invalid)?;
-    build(&format!("^(?:{translated})$")).map_err(invalid)
-}
-
-/// Replaces each `\Q...\E`, as Java's `Pattern.quote` writes it, by the escaped text.
-fn escape_quoted(pattern: &str) -> String {
-    let mut parts = pattern.split("\\Q");
-    let mut translated = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let (quoted, rest) = part.split_once("\\E").unwrap_or((part, ""));
-        translated += &regex::escape(quoted);
-        translated += rest;
-    }
-    translated
+    let translated = syntax::translate(pattern)
+        .map_err(|problem| format!("the pattern \"{pattern:.200}\" is not a valid RE2 expression: {problem}"))?;
+    let mut builder = RegexBuilder::new(&translated);
+    builder.unicode(false).size_limit(COMPILED_BYTES_MAX).nest_limit(NESTING_LEVELS_MAX);
+    builder.build().map_err(|error| match error {
+        regex::Error::CompiledTooBig(max) => {
+            format!("the pattern \"{pattern:.200}\" compiles to more than {max} bytes")
+        }
+        _ => format!("the pattern \"{pattern:.200}\" is nested too deeply"),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn matches(pattern: &str, name: &str) -> bool {
+        compile(pattern).unwrap().is_match(name.as_bytes())
+    }
+
     #[test]
     fn a_pattern_matches_whole_names() {
-        let matches = |pattern: &str, name: &str| compile(pattern).unwrap().is_match(name.as_bytes());
         assert!(matches("orders|pay.*", "payments") && !matches("orders|pay.*", "orders-eu"));
         assert!(matches(r"(^a\d+)|(^b)", "a12") && matches(r"\w{1,200}", "orders"));
         assert!(matches(r"\Qeu.orders\E.*", "eu.orders-1") && !matches(r"\Qeu.orders\E.*", "eu-orders-1"));
     }
 
     #[test]
+    fn a_pattern_has_the_meaning_that_re2_gives_it() {
+        assert!(matches(r"[\w-.]+", "eu.order-lines") && matches(r"\pL+", "orders") && !matches(r"\pL+", "a1"));
+        assert!(matches("[a&&b]", "a") && matches("{env}|a", "a") && !matches(r"\<a", "a"));
+        // RE2/J 1.8 merges the first letters of these alternatives by mistake, and also matches `other`.
+        assert!(matches("[Oo]rders|O.*", "orders") && !matches("[Oo]rders|O.*", "other"));
+    }
+
+    #[test]
     fn an_invalid_or_large_pattern_is_refused_with_the_reason() {
-        assert!(compile("a)|(b").unwrap_err().contains("unopened group"));
+        assert!(compile("a)|(b").unwrap_err().ends_with("unopened group at \")|(b\""));
+        assert!(compile("(?x)a").unwrap_err().contains("unsupported flag"));
         assert!(compile(&"a".repeat(8193)).unwrap_err().ends_with("8193 bytes, the limit is 8192"));
-        assert!(compile("(a{1000}){1000}").unwrap_err().contains("1048576"));
+        assert!(compile("(a{1000}){1000}").unwrap_err().ends_with("more than 1048576 bytes"));
+    }
+
+    #[test]
+    fn long_and_deep_patterns_stay_within_the_limits() {
+        let nested = |depth| ["(a|b".repeat(depth), ")*".repeat(depth)].concat();
+        assert!(matches(&nested(60), "ba") && !matches(&".".repeat(8192), "a"));
+        assert!(matches("((((){1000}){1000}){1000}){1000}a", "a"));
+        for pattern in [nested(1300), format!("a{}", "*(?i)".repeat(1600))] {
+            assert!(compile(&pattern).unwrap_err().ends_with("nested too deeply"));
+        }
     }
 }
