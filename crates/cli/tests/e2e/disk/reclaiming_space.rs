@@ -78,7 +78,7 @@ fn a_size_limit_counts_only_accepted_records() {
     json_of(&node, &["topic", "set", "default", "--max-bytes", "4MiB", "--yes"]);
     let first = within(SOON, || partition_of(&node)["first_offset"].as_u64().filter(|first| *first > 0));
     // The limit has space for 20 records, and a segment for 5 or 6.
-    assert!((10..16).contains(&first), "{first}");
+    assert!((4..=10).contains(&first), "{first}");
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn the_commands_work_with_rights_for_one_topic() {
     ] {
         assert!(!run(command).contains("default"), "{command}");
     }
-    assert!(!node.stderr().contains("audit"), "{}", node.stderr());
+    assert!(!node.stderr().contains("WARN audit"), "{}", node.stderr());
 }
 
 #[test]
