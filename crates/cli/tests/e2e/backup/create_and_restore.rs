@@ -482,7 +482,7 @@ fn a_backup_with_a_gap_is_no_success_also_if_it_is_the_first_of_a_month() {
     };
     let never = succeeded_at();
 
-    let last_month = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date().first_of_month().yesterday();
+    let last_month = jiff::tz::TimeZone::UTC.to_datetime(jiff::Timestamp::now()).date().first_of_month().yesterday();
     backup(&scratch.path(&last_month.unwrap().strftime("%Y-%m").to_string()), &node.rpc);
     for _ in 0..2 {
         write_and_delete();

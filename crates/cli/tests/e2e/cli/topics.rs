@@ -2,7 +2,7 @@
 
 use crate::fixtures::cluster::Cluster;
 use crate::fixtures::metrics::Metrics;
-use crate::fixtures::node::{Node, SOON, text};
+use crate::fixtures::node::{Node, SOON, must, run, text};
 use crate::fixtures::ports::free_ports;
 use crate::fixtures::process::signal;
 use crate::fixtures::terminal::{answer, start_on_a_terminal};
