@@ -49,6 +49,9 @@ pub struct Config {
     pub rpc_advertised: Option<String>,
     /// The addresses at which clients outside the nodes' network reach the nodes. None: the same as for all others.
     pub client_addrs: Option<ClientAddrs>,
+    /// A second port on the host of `rpc_addr`. Exactly its clients are given `client_addrs`. None: all clients share
+    /// one port.
+    pub external_port: Option<u16>,
     /// TLS of the gRPC port. HTTP/JSON is then on this port, too, and `http_addr` serves only health checks and
     /// metrics.
     pub tls: Option<Arc<ServerTls>>,
@@ -127,6 +130,7 @@ impl Config {
             gossip_keys: watch::channel(GossipKeys::default()).1,
             rpc_advertised: None,
             client_addrs: None,
+            external_port: None,
             tls: None,
             dialer: Dialer::default(),
             acl: None,
@@ -189,6 +193,12 @@ pub enum BadConfig {
          pattern needs a name that can be part of a host name"
     )]
     NoClientAddr { name: String },
+    #[error("external_port is {given}, it must be from 1 to 65535, and differ from rpc_port")]
+    ExternalPort { given: u16 },
+    #[error(
+        "external_port is set without advertise_client_addr, the addresses that the clients of this port are given"
+    )]
+    ExternalPortWithoutAddrs,
     #[error(
         "bootstrap is set without start_join_addrs, and other nodes can reach this node at {at}: if a cluster member \
          lost its disk, this command would bootstrap a second cluster. Use bootstrap_expect with the names of all \
@@ -213,6 +223,7 @@ impl BadConfig {
             BadConfig::Reserve { .. } => "reserve_bytes",
             BadConfig::Expect { .. } | BadConfig::NotExpected { .. } => "bootstrap_expect",
             BadConfig::NoClientAddr { .. } => "node_name",
+            BadConfig::ExternalPort { .. } | BadConfig::ExternalPortWithoutAddrs => "external_port",
             BadConfig::BeginsAlone { .. } | BadConfig::BothBootstraps => "bootstrap",
             BadConfig::NoAdvertised { .. } => "bind_addr",
             BadConfig::NoGossip => "start_join_addrs",
@@ -231,6 +242,11 @@ impl Config {
     /// The host at which clients and other nodes reach gRPC.
     pub fn rpc_host(&self) -> String {
         self.rpc_advertised.clone().unwrap_or_else(|| self.rpc_addr.ip().to_string())
+    }
+
+    /// The listen address for external clients, if they have their own port.
+    pub fn external_addr(&self) -> Option<SocketAddr> {
+        self.external_port.map(|port| SocketAddr::new(self.rpc_addr.ip(), port))
     }
 
     /// Whether this node bootstraps a cluster if there is none.
@@ -316,6 +332,14 @@ impl Config {
     }
 
     fn check_addresses(&self) -> Result<(), BadConfig> {
+        if let Some(port) = self.external_port {
+            if port == 0 || port == self.rpc_addr.port() {
+                return Err(BadConfig::ExternalPort { given: port });
+            }
+            if self.client_addrs.is_none() {
+                return Err(BadConfig::ExternalPortWithoutAddrs);
+            }
+        }
         if self.client_addrs.as_ref().is_some_and(|addrs| addrs.of_node(&self.node_name).is_none()) {
             return Err(BadConfig::NoClientAddr { name: self.node_name.clone() });
         }

@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::error::StartError;
 use seedlog_raft::NodeStopSignal;
-use seedlog_runtime::rpc::Listener;
+use seedlog_runtime::rpc::{Listener, PortRole};
 use seedlog_runtime::{JoinHandle, clock};
 use seedlog_server::{Endpoints, StopSignal};
 use std::net::{IpAddr, SocketAddr};
@@ -16,6 +16,8 @@ const DRAIN_MAX: Duration = seedlog_runtime::rpc::DRAIN_MAX.saturating_add(Durat
 /// Listeners that are bound and do not serve yet.
 pub struct BoundListeners {
     rpc: Listener,
+    /// Serves the same as `rpc`, but only to clients.
+    external: Option<Listener>,
     /// With TLS, HTTP/JSON is on the gRPC port.
     #[cfg(feature = "http")]
     has_tls: bool,
@@ -25,11 +27,13 @@ pub struct BoundListeners {
 
 impl BoundListeners {
     pub async fn bind(config: &Config) -> Result<BoundListeners, StartError> {
-        let addr = config.rpc_addr;
-        let mut rpc = Listener::bind(addr).await.map_err(|error| StartError::Listen { what: "gRPC", addr, error })?;
-        if let Some(tls) = &config.tls {
-            rpc = rpc.with_tls(tls.clone());
-        }
+        // This port is bound first, so that the system cannot choose its number for a port 0.
+        let external = match config.external_addr() {
+            Some(addr) => Some(bind_rpc(config, "external clients", addr, PortRole::External).await?),
+            None => None,
+        };
+        let role = if external.is_some() { PortRole::Internal } else { PortRole::Shared };
+        let rpc = bind_rpc(config, "gRPC", config.rpc_addr, role).await?;
 
         #[cfg(feature = "http")]
         let http = match config.http_addr {
@@ -41,6 +45,7 @@ impl BoundListeners {
         };
         Ok(BoundListeners {
             rpc,
+            external,
             #[cfg(feature = "http")]
             has_tls: config.tls.is_some(),
             #[cfg(feature = "http")]
@@ -63,30 +68,26 @@ impl BoundListeners {
     pub fn serve(self, endpoints: &Endpoints, node_stop: &NodeStopSignal) -> Listeners {
         let closing = StopSignal::default();
         let rpc_addr = self.rpc.local_addr();
-        let services = endpoints.services();
-        let stop = closing.clone();
-        let rpc = self.rpc;
-        #[cfg(feature = "http")]
-        let rpc = if self.has_tls { rpc.with_http(seedlog_server::http::on_tls_port(endpoints.stage())) } else { rpc };
+        let mut tasks = Vec::new();
+        for rpc in [Some(self.rpc), self.external].into_iter().flatten() {
+            #[cfg(feature = "http")]
+            let rpc =
+                if self.has_tls { rpc.with_http(seedlog_server::http::on_tls_port(endpoints.stage())) } else { rpc };
+            let services = endpoints.services();
+            let stop = closing.clone();
+            tasks.push(node_stop.spawn_essential("gRPC listener", async move {
+                if let Err(error) = rpc.serve_current(services, Box::pin(async move { stop.wait().await })).await {
+                    tracing::error!(%error, "the gRPC server has stopped");
+                }
+            }));
+        }
 
-        let rpc_task = node_stop.spawn_essential("gRPC listener", async move {
-            if let Err(error) = rpc.serve_current(services, Box::pin(async move { stop.wait().await })).await {
-                tracing::error!(%error, "the gRPC server has stopped");
-            }
+        #[cfg(feature = "http")]
+        let http_addr = self.http.map(|http| {
+            let addr = http.local_addr();
+            tasks.push(node_stop.spawn_essential("HTTP listener", http.serve(endpoints.stage(), closing.clone())));
+            addr
         });
-
-        #[cfg(feature = "http")]
-        let (tasks, http_addr) = match self.http {
-            Some(http) => {
-                let addr = http.local_addr();
-                let http_task =
-                    node_stop.spawn_essential("HTTP listener", http.serve(endpoints.stage(), closing.clone()));
-                (vec![rpc_task, http_task], Some(addr))
-            }
-            None => (vec![rpc_task], None),
-        };
-        #[cfg(not(feature = "http"))]
-        let tasks = vec![rpc_task];
         #[cfg(not(feature = "http"))]
         let http_addr = None;
 
@@ -99,6 +100,20 @@ impl BoundListeners {
             stage: endpoints.stage(),
         }
     }
+}
+
+async fn bind_rpc(
+    config: &Config,
+    what: &'static str,
+    addr: SocketAddr,
+    role: PortRole,
+) -> Result<Listener, StartError> {
+    let listener =
+        Listener::bind(addr).await.map_err(|error| StartError::Listen { what, addr, error })?.with_role(role);
+    Ok(match &config.tls {
+        Some(tls) => listener.with_tls(tls.clone()),
+        None => listener,
+    })
 }
 
 /// The running listeners, which serve until `closing` is set. A stopping node first tells its services to stop, and

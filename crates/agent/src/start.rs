@@ -398,7 +398,8 @@ fn api_service(config: &Config, running: &RunningNode, advertised: &str, stoppin
 fn log_started(config: &Config, node_id: u64, listeners: &Listeners) {
     let name = &config.node_name;
     let rpc_addr = listeners.rpc_addr;
+    let external = config.external_addr().map(|addr| format!(", external clients on {addr}")).unwrap_or_default();
     let http = listeners.http_addr.map(|addr| format!(", HTTP on {addr}")).unwrap_or_default();
     let dir = config.data_dir.display();
-    tracing::info!("{name} ({node_id:016x}) serves gRPC on {rpc_addr}{http}; data in {dir}");
+    tracing::info!("{name} ({node_id:016x}) serves gRPC on {rpc_addr}{external}{http}; data in {dir}");
 }

@@ -1,10 +1,11 @@
 //! The external addresses of the nodes, and the rules that decide which clients are given them.
 //!
 //! A client behind a load balancer or a port mapping cannot reach the addresses that the nodes use among themselves, so
-//! it is told the configured [`ClientAddrs`] instead. See docs/guides/kafka.md#addresses.
+//! it is told the configured [`ClientAddrs`] instead. If the node has an external port, the port at
+//! which the client arrived decides. With a single port, the node has to guess. See docs/guides/kafka.md#addresses.
 
 use seedlog_runtime::network::{is_loopback, is_neighbour};
-use seedlog_runtime::rpc::Caller;
+use seedlog_runtime::rpc::{Caller, PortRole};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -92,20 +93,27 @@ impl ClientAddrs {
         if let AddrMapping::One(address) = &self.0 { Some(address) } else { None }
     }
 
-    /// Whether a gRPC client is given these addresses, which is the case if it connected to one of their hosts.
+    /// Whether a gRPC client is given these addresses.
     ///
-    /// The exception is a connection from loopback to loopback. It may come from a command inside the node's container,
-    /// which cannot reach the ports that the container's host publishes.
+    /// At a shared port, this is the case if it connected to one of their hosts. The exception is a connection from
+    /// loopback to loopback. It may come from a command inside the node's container, which cannot reach the ports that
+    /// the container's host publishes.
     pub(crate) fn are_for_grpc(&self, caller: &Caller) -> bool {
+        if caller.port_role != PortRole::Shared {
+            return caller.port_role == PortRole::External;
+        }
         let is_local = caller.address.is_some_and(|from| from.ip().to_canonical().is_loopback());
         caller.host.as_ref().is_some_and(|called| self.has_host(called) && !(is_local && is_loopback(called)))
     }
 
     /// Whether a Kafka client is given these addresses.
     ///
-    /// With TLS, the client names the host that it connected to, and that host decides. Otherwise every client gets
+    /// At a shared port, the host that the client names in the TLS handshake decides. A client that names none gets
     /// them, except that a neighbouring container is not given loopback addresses, which would point at itself.
     pub(crate) fn are_for_kafka(&self, caller: &Caller) -> bool {
+        if caller.port_role != PortRole::Shared {
+            return caller.port_role == PortRole::External;
+        }
         match &caller.host {
             Some(called) => self.has_host(called),
             None => !(self.has_host("localhost") && caller.address.is_some_and(|from| is_neighbour(from.ip()))),

@@ -18,6 +18,8 @@ pub struct Caller {
     pub identity: Option<Arc<Identity>>,
     /// The host that the client called, without a port. `None` if it is not known, as in the simulation.
     pub host: Option<Arc<str>>,
+    /// The kind of port at which the connection arrived.
+    pub port_role: PortRole,
     /// The client id in the first request of a Kafka connection, cut to 255 bytes.
     pub client_id: Option<Arc<str>>,
     /// Counts the memory of the caller's connection.
@@ -42,10 +44,30 @@ impl Caller {
         self.name().owner()
     }
 
+    /// Refuses a node's call at the external port, which the nodes never use among themselves.
+    pub(super) fn check_port_admits(&self, rank: CallerRank) -> Result<CallerRank, tonic::Status> {
+        if rank == CallerRank::Node && self.port_role == PortRole::External {
+            return Err(tonic::Status::permission_denied("the external port serves only clients"));
+        }
+        Ok(rank)
+    }
+
     /// Notes the client id of a Kafka request. Only the first one counts, so that a connection has one owner.
     pub fn note_client_id(&mut self, client_id: &str) {
         self.client_id.get_or_insert_with(|| client_id[..client_id.floor_char_boundary(CLIENT_ID_BYTES_MAX)].into());
     }
+}
+
+/// Whom a port serves, like the name of a listener in Kafka.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum PortRole {
+    /// Everyone, because the node has no external port.
+    #[default]
+    Shared,
+    /// The other nodes, and the clients in their network.
+    Internal,
+    /// The clients outside the nodes' network.
+    External,
 }
 
 /// The owner of a client's certificate, or the user who has logged in.

@@ -30,7 +30,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use caller::{Authenticator, Caller, Guard, Identity};
+pub use caller::{Authenticator, Caller, Guard, Identity, PortRole};
 pub use channel::{BadAddress, Dialer, channel, check_address};
 pub use login::{Login, PasswordWithoutTls};
 #[cfg(not(madsim))]

@@ -1,7 +1,7 @@
 //! Tells the protocols on one port apart by the first byte of a connection, after TLS. The Kafka protocol begins with a
 //! length of at most 100 MiB, and HTTP with a letter.
 
-use super::caller::Caller;
+use super::caller::{Caller, PortRole};
 use super::coalescing_socket::CoalescingSocket;
 use super::socket::{Socket, peek, server_name, tcp};
 use super::{KafkaHandler, stream};
@@ -21,6 +21,7 @@ pub const KAFKA_FIRST_BYTE_MAX: u8 = 6;
 
 pub struct Multiplexer {
     source: ConnectionSource,
+    role: PortRole,
     /// The connections whose first byte has not arrived.
     undecided: JoinSet<Option<(u8, AcceptedConnection)>>,
 }
@@ -37,12 +38,12 @@ struct AcceptedConnection {
 }
 
 impl Multiplexer {
-    pub fn new(listener: TcpListener, tls: Option<Arc<ServerTls>>) -> Multiplexer {
+    pub fn new(listener: TcpListener, tls: Option<Arc<ServerTls>>, role: PortRole) -> Multiplexer {
         let source = match tls {
             None => ConnectionSource::Plain(listener),
             Some(tls) => ConnectionSource::Tls(Handshakes::new(listener, tls)),
         };
-        Multiplexer { source, undecided: JoinSet::new() }
+        Multiplexer { source, role, undecided: JoinSet::new() }
     }
 
     /// Returns the next HTTP connection. Passes Kafka connections to the result of `kafka`, or closes them.
@@ -59,14 +60,16 @@ impl Multiplexer {
                     }
                     Ok(None) | Err(_) => {}
                 },
-                accepted = self.source.next() => drop(self.undecided.spawn(supervised(accepted.with_first_byte()))),
+                accepted = self.source.next(self.role) => {
+                    drop(self.undecided.spawn(supervised(accepted.with_first_byte())));
+                }
             }
         }
     }
 }
 
 impl ConnectionSource {
-    async fn next(&mut self) -> AcceptedConnection {
+    async fn next(&mut self, port_role: PortRole) -> AcceptedConnection {
         let (socket, connection, identity) = match self {
             ConnectionSource::Plain(listener) => {
                 let (socket, connection) = accept(listener).await;
@@ -80,7 +83,8 @@ impl ConnectionSource {
 
         let address = tcp(&socket).peer_addr().ok();
         let host = server_name(&socket).map(Arc::from);
-        let caller = Caller { address, identity, host, account: connection.account().clone(), ..Caller::default() };
+        let account = connection.account().clone();
+        let caller = Caller { address, identity, host, port_role, account, ..Caller::default() };
         AcceptedConnection { socket, connection, caller }
     }
 }

@@ -4,7 +4,7 @@
 //! guard, and then routed to its service. Other HTTP requests and Kafka connections on the same port go to their own
 //! handlers.
 
-use super::caller::{Authenticator, Caller, Guard};
+use super::caller::{Authenticator, Caller, Guard, PortRole};
 use super::multiplexer::Multiplexer;
 use super::undecodable::DecodeErrorMapper;
 use super::{DRAIN_MAX, FRAME_BYTES_MAX, KafkaHandler, OnUndecodable, UnknownServiceStatus};
@@ -49,6 +49,7 @@ pub type HttpHandler = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response<
 pub struct Listener {
     listener: TcpListener,
     local_addr: SocketAddr,
+    role: PortRole,
     tls: Option<Arc<ServerTls>>,
     http: Option<HttpHandler>,
 }
@@ -141,7 +142,7 @@ impl Services {
     /// Asks the guard. Without a guard, every caller is a client.
     fn admit(&self, path: &str, caller: &Caller) -> Result<CallerRank, Status> {
         let rank = match &self.guard {
-            Some(guard) => guard(path, caller)?,
+            Some(guard) => caller.check_port_admits(guard(path, caller)?)?,
             None => CallerRank::Client,
         };
 
@@ -277,7 +278,7 @@ fn closing_response() -> Response<Body> {
 impl Listener {
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Listener> {
         let listener = crate::accept::listen(address).await?;
-        Ok(Listener { local_addr: listener.local_addr()?, listener, tls: None, http: None })
+        Ok(Listener { local_addr: listener.local_addr()?, listener, role: PortRole::Shared, tls: None, http: None })
     }
 
     /// Clients must speak TLS.
@@ -290,6 +291,12 @@ impl Listener {
     #[must_use]
     pub fn with_http(self, http: HttpHandler) -> Listener {
         Listener { http: Some(http), ..self }
+    }
+
+    /// The callers get this role as their [`Caller::port_role`].
+    #[must_use]
+    pub fn with_role(self, role: PortRole) -> Listener {
+        Listener { role, ..self }
     }
 
     /// The address, with the port that the system chose if it was 0.
@@ -319,7 +326,7 @@ impl Listener {
             stopping.notify_one();
         };
 
-        let incoming = (Multiplexer::new(self.listener, self.tls), services.clone());
+        let incoming = (Multiplexer::new(self.listener, self.tls, self.role), services.clone());
         let next = async |(mut port, services): (Multiplexer, watch::Receiver<Services>)| {
             let accepted = port.next(|| services.borrow().kafka.clone()).await;
             Some((Ok::<_, io::Error>(accepted), (port, services)))

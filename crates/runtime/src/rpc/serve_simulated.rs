@@ -9,7 +9,7 @@
 //!
 //! The `bool` says whether the client expects a stream. Each connection carries one call.
 
-use super::caller::{Authenticator, Caller, Guard};
+use super::caller::{Authenticator, Caller, Guard, PortRole};
 use super::stream::{ByteStreamPreface, split};
 use super::{DRAIN_MAX, KafkaHandler, OnUndecodable, UnknownServiceStatus};
 use crate::sim::CrashTiming;
@@ -34,6 +34,7 @@ use tonic::{Code, Request, Response, Status};
 pub struct Listener {
     endpoint: Endpoint,
     local_addr: SocketAddr,
+    role: PortRole,
 }
 
 type Call = (PathAndQuery, Request<BoxMessageStream>);
@@ -130,7 +131,8 @@ impl Services {
         let name = path.path().split('/').nth(1).unwrap_or_default();
         if let Some(guard) = &self.guard {
             let anonymous = Caller::default();
-            if let Err(refused) = guard(path.path(), request.extensions().get().unwrap_or(&anonymous)) {
+            let caller: &Caller = request.extensions().get().unwrap_or(&anonymous);
+            if let Err(refused) = guard(path.path(), caller).and_then(|rank| caller.check_port_admits(rank)) {
                 return Box::pin(async { Err(refused) });
             }
         }
@@ -165,13 +167,19 @@ enum ServerPhase {
 impl Listener {
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Listener> {
         let endpoint = Endpoint::bind(address).await?;
-        Ok(Listener { local_addr: endpoint.local_addr()?, endpoint })
+        Ok(Listener { local_addr: endpoint.local_addr()?, endpoint, role: PortRole::Shared })
     }
 
     /// The simulation has no TLS.
     #[must_use]
     pub fn with_tls(self, tls: Arc<ServerTls>) -> Listener {
         match *tls {}
+    }
+
+    /// The callers get this role as their [`Caller::port_role`].
+    #[must_use]
+    pub fn with_role(self, role: PortRole) -> Listener {
+        Listener { role, ..self }
     }
 
     /// The address, with the port that the system chose if it was 0.
@@ -202,6 +210,7 @@ impl Listener {
                     tx: Arc::new(tx),
                     local_addr: self.local_addr,
                     peer_addr,
+                    role: self.role,
                     phase: phase_receiver.clone(),
                 };
                 let connection_guard = connection_guard.clone();
@@ -234,6 +243,7 @@ struct Connection {
     tx: Arc<Sender>,
     local_addr: SocketAddr,
     peer_addr: SocketAddr,
+    role: PortRole,
     phase: watch::Receiver<ServerPhase>,
 }
 
@@ -270,7 +280,7 @@ impl Connection {
             return crate::select! {
                 () = &mut client_gone => {}
                 _ = aborting.wait_for(|phase| *phase == ServerPhase::Aborting) => {}
-                _ = kafka(sim::caller(self.peer_addr), reader, writer) => {}
+                _ = kafka(caller_at(self.role, self.peer_addr), reader, writer) => {}
             };
         }
 
@@ -295,7 +305,7 @@ impl Connection {
 
     async fn handle_call(&self, call: (PathAndQuery, bool, Request<BoxMessage>), rx: Receiver) -> io::Result<()> {
         let (path, wants_stream, mut request) = call;
-        request.extensions_mut().insert(sim::caller(self.peer_addr));
+        request.extensions_mut().insert(caller_at(self.role, self.peer_addr));
         let deadline = request.timeout();
         let tx = self.tx.clone();
         let interceptor = CallInterceptor { path: path.clone(), client: self.peer_addr, server: self.local_addr };
@@ -307,7 +317,8 @@ impl Connection {
         let request_filter = interceptor.clone();
         let peer_addr = self.peer_addr;
         let local_addr = self.local_addr;
-        let duplicator = CallDuplicator { services: self.services.clone(), path: path.clone(), peer_addr };
+        let duplicator =
+            CallDuplicator { services: self.services.clone(), path: path.clone(), peer_addr, role: self.role };
         let request = request.map(|message| {
             if message.is::<()>() {
                 let mut duplicator = Some(duplicator);
@@ -402,11 +413,16 @@ impl Connection {
     }
 }
 
+fn caller_at(port_role: PortRole, address: SocketAddr) -> Caller {
+    Caller { port_role, ..sim::caller(address) }
+}
+
 /// What is needed to serve a call a second time.
 struct CallDuplicator {
     services: watch::Receiver<Services>,
     path: PathAndQuery,
     peer_addr: SocketAddr,
+    role: PortRole,
 }
 
 impl CallDuplicator {
@@ -417,7 +433,7 @@ impl CallDuplicator {
         drop(crate::spawn(async move {
             sim::sleep_world(delay).await;
             let mut request = Request::new(stream::once(async { Ok(message) }).boxed());
-            request.extensions_mut().insert(sim::caller(self.peer_addr));
+            request.extensions_mut().insert(caller_at(self.role, self.peer_addr));
             let response = self.services.borrow().call(self.path, request);
             if let Ok(response) = response.await {
                 response.into_inner().for_each(|_| async {}).await;

@@ -71,6 +71,7 @@ impl Settings {
         let join = self.start_join_addrs.as_ref().map_or(&[][..], |join| &join.value);
         config.join = join.iter().map(ToString::to_string).collect();
         self.configure_gossip(&mut config).await?;
+        config.external_port = self.external_port.as_ref().map(|port| port.value);
         config.client_addrs = self.client_addrs(&config);
         self.security().apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
@@ -224,7 +225,7 @@ impl Settings {
         if !is_published {
             return None;
         }
-        format!("{}:{}", Ipv4Addr::LOCALHOST, self.rpc_port.value).parse().ok()
+        format!("{}:{}", Ipv4Addr::LOCALHOST, config.external_port.unwrap_or(self.rpc_port.value)).parse().ok()
     }
 
     /// The names by which clients reach HTTP.
@@ -241,10 +242,11 @@ impl Settings {
 
     /// The sources of the settings that decide where `what` listens, for an error message.
     pub fn listener_sources(&self, what: &str) -> String {
-        let Settings { bind_addr, rpc_port, http_addr, .. } = self;
-        match what {
-            "gossip" => format!("bind-addr: {}", bind_addr.from),
-            "gRPC" => format!("bind-addr: {}; rpc-port: {}", bind_addr.from, rpc_port.from),
+        let Settings { bind_addr, rpc_port, external_port, http_addr, .. } = self;
+        match (what, external_port) {
+            ("external clients", Some(port)) => format!("bind-addr: {}; external-port: {}", bind_addr.from, port.from),
+            ("gossip", _) => format!("bind-addr: {}", bind_addr.from),
+            ("gRPC", _) => format!("bind-addr: {}; rpc-port: {}", bind_addr.from, rpc_port.from),
             _ => format!("http-addr: {}", http_addr.from),
         }
     }

@@ -65,10 +65,13 @@ settings! {
         advertise_ip: Option<Setting<IpAddr>>;
         /// Address advertised to external clients: a single address, such as a load balancer; a pattern, such as
         /// {name}.log.example.org:8400; or a list, such as a=localhost:8400,b=localhost:8410 [default: none; 127.0.0.1
-        /// and rpc-port for a single node in a container]
+        /// and external-port or rpc-port for a single node in a container]
         advertise_client_addr: Option<Setting<ClientAddrs>>, same;
         /// Port for gRPC and the Kafka protocol, used by clients and other nodes; 0 picks a free port
         rpc_port: Setting<u16> = 8400;
+        /// Second port for gRPC and the Kafka protocol, like an external listener in Kafka; its clients are given
+        /// advertise-client-addr, and those of rpc-port are given advertise-host
+        external_port: Option<Setting<u16>>;
         /// Address to listen on for HTTP/JSON, the web UI, health checks and metrics; `none` disables HTTP
         http_addr: Setting<MaybeHostPort> = MaybeHostPort(Some(loopback(8080)));
         /// Host names allowed in HTTP requests, in addition to localhost and the advertised host

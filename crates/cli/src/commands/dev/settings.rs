@@ -47,6 +47,14 @@ pub fn check(args: &DevArgs, given: &Settings) -> Result<(), Failure> {
         }
     }
 
+    if let Some(port) = &given.external_port {
+        return Err(Failure::usage(format!(
+            "external-port is set ({}), but a node of `seedlog dev` has one port for all clients: remove the setting, \
+             or use `seedlog agent`",
+            port.from
+        )));
+    }
+
     let from = &given.node_name.from;
     if args.nodes > 1 && *from != SettingSource::Default {
         return Err(Failure::usage(format!("node-name is set ({from}), but the nodes are named node-1, node-2, ...")));

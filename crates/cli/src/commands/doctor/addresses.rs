@@ -114,7 +114,8 @@ fn advice(given: &str, members: &[NodeStatus], working: &BTreeMap<&str, &str>) -
     };
     format!(
         "if the node has just stopped, check again in 10 seconds. Otherwise, for clients on this machine, {set}. If \
-         the address is right, check firewalls and routing. If other nodes cannot reach it either, correct \
+         the nodes have an --external-port, external clients must arrive at that port, and all others at --rpc-port. \
+         If the address is right, check firewalls and routing. If other nodes cannot reach it either, correct \
          --advertise-host"
     )
 }
