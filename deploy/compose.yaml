@@ -23,7 +23,9 @@ x-environment: &environment
   # The nodes create the cluster once all three are present. If the volume already holds a log, this has no effect.
   SEEDLOG_BOOTSTRAP_EXPECT: seedlog-1,seedlog-2,seedlog-3
   SEEDLOG_START_JOIN_ADDRS: seedlog-1:8401,seedlog-2:8401,seedlog-3:8401
-  # Where clients on this machine reach the nodes. Other containers of this network learn the names of the services.
+  # Clients on this machine arrive at the external port, and learn the published addresses. Other containers of this
+  # network use port 8400, and learn the names of the services.
+  SEEDLOG_EXTERNAL_PORT: "8403"
   SEEDLOG_ADVERTISE_CLIENT_ADDR: "seedlog-1=127.0.0.1:${SEEDLOG_RPC_1:-8400},\
     seedlog-2=127.0.0.1:${SEEDLOG_RPC_2:-8410},\
     seedlog-3=127.0.0.1:${SEEDLOG_RPC_3:-8420}"
@@ -33,17 +35,17 @@ services:
     <<: *node
     environment: { <<: *environment, SEEDLOG_NODE_NAME: seedlog-1, SEEDLOG_ADVERTISE_HOST: seedlog-1 }
     volumes: ["data-1:/data"]
-    ports: ["127.0.0.1:${SEEDLOG_HTTP_1:-8080}:8080", "127.0.0.1:${SEEDLOG_RPC_1:-8400}:8400"]
+    ports: ["127.0.0.1:${SEEDLOG_HTTP_1:-8080}:8080", "127.0.0.1:${SEEDLOG_RPC_1:-8400}:8403"]
   seedlog-2:
     <<: *node
     environment: { <<: *environment, SEEDLOG_NODE_NAME: seedlog-2, SEEDLOG_ADVERTISE_HOST: seedlog-2 }
     volumes: ["data-2:/data"]
-    ports: ["127.0.0.1:${SEEDLOG_HTTP_2:-8090}:8080", "127.0.0.1:${SEEDLOG_RPC_2:-8410}:8400"]
+    ports: ["127.0.0.1:${SEEDLOG_HTTP_2:-8090}:8080", "127.0.0.1:${SEEDLOG_RPC_2:-8410}:8403"]
   seedlog-3:
     <<: *node
     environment: { <<: *environment, SEEDLOG_NODE_NAME: seedlog-3, SEEDLOG_ADVERTISE_HOST: seedlog-3 }
     volumes: ["data-3:/data"]
-    ports: ["127.0.0.1:${SEEDLOG_HTTP_3:-8100}:8080", "127.0.0.1:${SEEDLOG_RPC_3:-8420}:8400"]
+    ports: ["127.0.0.1:${SEEDLOG_HTTP_3:-8100}:8080", "127.0.0.1:${SEEDLOG_RPC_3:-8420}:8403"]
 
 volumes:
   data-1:

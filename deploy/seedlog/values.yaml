@@ -92,31 +92,39 @@ backup:
       cpu: 100m
       memory: 256Mi
 
-# The service for clients. With TLS, a LoadBalancer or NodePort has only port 8400, and not the metrics on port 8080.
+# The services for clients. See docs/guides/kubernetes.md#external-access.
 service:
+  # The type of the main service. Internal and external clients share a LoadBalancer or NodePort, so the nodes then have
+  # a single port. With TLS, such a service has only port 8400, and not the metrics on port 8080.
   type: ClusterIP
   annotations: {}
-  # The one address at which clients outside reach this service, such as log.example.org:8400, if its type is
-  # LoadBalancer or NodePort. Excludes `lbDomain`.
+  # LoadBalancer or NodePort creates a second service, NAME-external, for clients outside the Kubernetes cluster.
+  externalType: ""
+  # The one address at which clients outside reach that service, or else the main one, such as log.example.org:8400.
+  # Excludes `lbDomain`.
   address: ""
   # Also create a load balancer for each pod, so that clients outside the Kubernetes cluster reach each node.
   lb: false
   # Who creates these services. With `static`, Helm creates one for each of `replicaCount` pods, so `kubectl scale` adds
   # none. `metacontroller` follows each change in the number of pods; install deploy/metacontroller first.
   lbMode: static
+  # For the services of `lb` and `externalType`.
   lbAnnotations: {}
   # The addresses that may connect to any of the load balancers, such as 192.0.2.0/24. The default is all.
   lbSourceRanges: []
   # The DNS domain of the load balancers: clients outside reach the first pod at seedlog-0.DOMAIN. external-dns creates
   # these names. Kafka clients need it.
   lbDomain: ""
+  # Gives the nodes no external port, so that they guess whether a client is internal or external.
+  singlePort: false
   # Allows external access without TLS. Anyone who reaches the service can then read, write and delete all topics.
   insecure: false
 
 # Names by which HTTP clients reach the nodes, such as the host of an Ingress. The nodes refuse unknown names.
 httpHosts: []
 
-# Who may connect to the pods. The nodes always may, and clients outside may with `service.lb` or `service.address`.
+# Who may connect to the pods. The nodes always may, and everyone may with `service.lb`, `service.externalType` or
+# `service.address`.
 networkPolicy:
   enabled: true
   # In the format of `from` of a NetworkPolicy. The default is the pods of the same namespace. Prometheus in another
@@ -133,6 +141,9 @@ podDisruptionBudget:
 spread:
   nodes: ScheduleAnyway
   zones: ScheduleAnyway
+# The rack of each pod in the order of their numbers, such as [eu-1a, eu-1b, eu-1c]. By default, it is the zone of the
+# pod's machine, which needs Kubernetes 1.35. See docs/guides/kubernetes.md#zones.
+racks: []
 affinity: {}
 nodeSelector: {}
 tolerations: []

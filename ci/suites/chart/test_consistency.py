@@ -11,7 +11,7 @@ from charts import CASES, DEPLOY, Rendered, render
 from fixtures import run
 
 RULES = (DEPLOY / "observability/rules.yaml").read_text()
-EXTERNAL_CLIENTS_WITH_CERTIFICATE = ["TLS for clients outside", "one address", "one IP address"]
+EXTERNAL_CLIENTS_WITH_CERTIFICATE = ["TLS for clients outside", "an external service", "one address", "one IP address"]
 EXTERNAL_CLIENTS = [*EXTERNAL_CLIENTS_WITH_CERTIFICATE, "a service per pod from Helm", "everything"]
 
 
@@ -33,7 +33,7 @@ def test_certificate_covers_the_advertised_host(case):
 
 @pytest.mark.parametrize("case", EXTERNAL_CLIENTS)
 def test_network_policy_admits_external_clients(case):
-    assert {"ports": [{"port": "grpc"}]} in render("seedlog", case).spec("NetworkPolicy")["ingress"]
+    assert {"ports": [{"port": 8400}, {"port": 8403}]} in render("seedlog", case).spec("NetworkPolicy")["ingress"]
 
 
 @pytest.mark.parametrize(("creator", "services_from_helm"), [("Helm", 3), ("Metacontroller", 0)])
@@ -52,8 +52,28 @@ def test_backup_pods_may_connect_but_are_not_taken_for_nodes():
     labels = rendered.spec("CronJob")["jobTemplate"]["spec"]["template"]["metadata"]["labels"]
 
     assert not rendered.spec("StatefulSet")["selector"]["matchLabels"].items() <= labels.items()
-    rule = {"from": [{"podSelector": {"matchLabels": labels}}], "ports": [{"port": "grpc"}]}
+    rule = {"from": [{"podSelector": {"matchLabels": labels}}], "ports": [{"port": 8400}]}
     assert rule in rendered.spec("NetworkPolicy")["ingress"]
+
+
+def test_rack_is_the_zone_of_the_pod():
+    source = {"fieldRef": {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}}
+
+    assert {"name": "SEEDLOG_RACK", "valueFrom": source} in render("seedlog", "without TLS").container("seedlog")["env"]
+
+
+def test_each_pod_finds_its_entry_of_racks():
+    rendered = render("seedlog", "racks")
+    container = rendered.container("seedlog")
+    [config_map] = rendered.of_kind("ConfigMap")
+    [volume] = rendered.spec("StatefulSet")["template"]["spec"]["volumes"]
+    [directory] = [mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == volume["name"]]
+    files = {name: yaml.safe_load(text) for name, text in config_map["data"].items()}
+
+    assert volume["configMap"]["name"] == config_map["metadata"]["name"]
+    assert f"--config-file={directory}/$(SEEDLOG_NODE_NAME).yaml" in container["args"]
+    assert files == {f"log-seedlog-{number}.yaml": {"rack": rack} for number, rack in enumerate(["eu-1a", "2", "no"])}
+    assert "SEEDLOG_RACK" not in environment(rendered), "a variable would override the file"
 
 
 def test_alerts_equal_those_of_deploy_observability():

@@ -13,7 +13,13 @@ def external_services(case: str) -> list[dict]:
 
 
 @pytest.mark.parametrize(
-    ("case", "expected"), [("one address", [8400]), ("one IP address", [8400]), ("a node port", [8400, 8080])]
+    ("case", "expected"),
+    [
+        ("an external service", [8400]),
+        ("one address", [8400]),
+        ("one IP address", [8400]),
+        ("a node port", [8400, 8080]),
+    ],
 )
 def test_only_insecure_external_access_includes_the_http_port(case, expected):
     [service] = external_services(case)
@@ -32,4 +38,4 @@ def test_network_policy_admits_only_pods_to_the_http_port(case):
 def test_source_ranges_apply_to_every_load_balancer():
     ranges = [service.get("loadBalancerSourceRanges") for service in external_services("all load balancers")]
 
-    assert ranges == [["192.0.2.0/24"]] * 4
+    assert ranges == [["192.0.2.0/24"]] * 5

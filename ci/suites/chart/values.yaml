@@ -34,7 +34,13 @@ seedlog:
         lbSourceRanges: [192.0.2.0/24, "2001:db8::/32"]
     TLS for clients outside: { <<: [*cert-manager, *outside], replicaCount: 5 }
     one address: { <<: *cert-manager, service: { type: LoadBalancer, address: "log.example.org:8400" } }
-    all load balancers: { <<: *tls, service: { type: LoadBalancer, lb: true, lbSourceRanges: [192.0.2.0/24] } }
+    an external service: { <<: *cert-manager, service: { externalType: LoadBalancer, address: "log.example.org:8400" } }
+    a single port: { <<: *tls, service: { lb: true, lbDomain: log.example.org, singlePort: true } }
+    a shared service for the bootstrap: { <<: *tls, service: { type: LoadBalancer, lb: true, lbDomain: log.example.org } }
+    a proxy in front of the main service: { <<: *tls, service: { address: "log.example.org:8400" } }
+    all load balancers:
+      <<: *tls
+      service: { type: LoadBalancer, externalType: LoadBalancer, lb: true, lbSourceRanges: [192.0.2.0/24] }
     one IP address: { <<: *cert-manager, service: { type: NodePort, address: "192.0.2.1:30400" } }
     a node port: { insecure: true, service: { type: NodePort, insecure: true, annotations: { example.org/a: b } } }
     monitoring:
@@ -46,7 +52,8 @@ seedlog:
       <<: *tls
       fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-cron-job
       backup: { target: "s3://bucket/{month}", existingSecret: aws, caConfigMap: cas, schedule: "@daily", alertAfter: 26h }
-    the values of version 0.1: { insecure: true, backup: null }
+    the values of version 0.1: { insecure: true, backup: null, racks: null, service: { externalType: null, singlePort: null } }
+    racks: { insecure: true, racks: [eu-1a, "2", "no"] }
     placement:
       insecure: true
       spread: { nodes: DoNotSchedule, zones: DoNotSchedule }
@@ -70,11 +77,14 @@ seedlog:
         from:
           - podSelector: {}
           - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: web } }
-    everything: { <<: [*settings, *tls, *outside], podLabels: { a: b }, podAnnotations: { c: d } }
+    everything: { <<: [*settings, *tls, *outside], podLabels: { a: b }, podAnnotations: { c: d }, racks: [a, b, c] }
   refused:
     - [{}, "enable TLS, or set insecure=true"]
     - [{ service: { type: NodePort, insecure: true } }, "enable TLS, or set insecure=true"]
     - [{ <<: *tls, service: { type: NodePort, lbSourceRanges: [192.0.2.0/24] } }, "cannot restrict a node port"]
+    - [{ <<: *tls, service: { externalType: NodePort, lbSourceRanges: [192.0.2.0/24] } }, "cannot restrict a node port"]
+    - [{ insecure: true, service: { externalType: LoadBalancer } }, "enable TLS, or set service.insecure"]
+    - [{ insecure: true, racks: [a, b] }, "racks needs an entry for each"]
     - [{ replicaCount: 0 }, "replicaCount: Must be greater than or equal to 1"]
     - [{ replicas: 5 }, "Additional property replicas is not allowed"]
     - [{ config: { segment-size: 1MiB } }, "config: Additional property segment-size is not allowed"]

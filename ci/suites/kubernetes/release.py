@@ -14,10 +14,18 @@ POD_DOMAIN = f"{NAME}-headless.prod.svc"
 # There is no external-dns. In this domain, Kubernetes itself resolves the name of each pod's service.
 LB_DOMAIN = "prod.svc.cluster.local"
 SERVICE_ADDRESS = f"{NAME}.{LB_DOMAIN}:8400"
+EXTERNAL_ADDRESS = f"{NAME}-external.{LB_DOMAIN}:8400"
 
-# The values for the two ways in which external clients can reach the nodes.
-ONE_ADDRESS = ("service.lb=false", f"service.address={SERVICE_ADDRESS}")
-SERVICE_PER_POD = ("service.lb=true", "service.address=", "service.lbMode=static", f"service.lbDomain={LB_DOMAIN}")
+# The values for the ways in which external clients can reach the nodes. With ONE_ADDRESS, the nodes have a single port.
+ONE_ADDRESS = ("service.lb=false", "service.externalType=", f"service.address={SERVICE_ADDRESS}")
+EXTERNAL_SERVICE = ("service.lb=false", "service.externalType=LoadBalancer", f"service.address={EXTERNAL_ADDRESS}")
+SERVICE_PER_POD = (
+    "service.lb=true",
+    "service.externalType=",
+    "service.address=",
+    "service.lbMode=static",
+    f"service.lbDomain={LB_DOMAIN}",
+)
 
 
 def seedlog(pod: str, *arguments: str, input: str = "") -> str:

@@ -1,7 +1,7 @@
 {{- define "seedlog.fullname" -}}
 {{- $name := default .Chart.Name .Values.nameOverride -}}
 {{- $both := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) -}}
-{{- /* The name of a service has at most 63 characters, also with `-headless`. */ -}}
+{{- /* The name of a service has at most 63 characters, also with `-headless` or `-external`. */ -}}
 {{- default $both .Values.fullnameOverride | trunc 52 | trimSuffix "-" -}}
 {{- end -}}
 
@@ -47,6 +47,24 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ .Values.tls.existingSecret }}
 {{- else if .Values.tls.issuerRef -}}
 {{ include "seedlog.fullname" . }}-tls
+{{- end -}}
+{{- end -}}
+
+{{- /* The nodes' `advertise-client-addr`. Empty if external clients have no addresses. */ -}}
+{{- define "seedlog.externalAddress" -}}
+{{- if .Values.service.address -}}
+{{ .Values.service.address }}
+{{- else if and .Values.service.lb .Values.service.lbDomain -}}
+{name}.{{ .Values.service.lbDomain }}:8400
+{{- end -}}
+{{- end -}}
+
+{{- /* The nodes' `external-port`. Empty if external clients may arrive through the service for internal ones. */ -}}
+{{- define "seedlog.externalPort" -}}
+{{- $service := .Values.service -}}
+{{- $hasOwnServices := or (and $service.externalType $service.address) (and $service.lb $service.lbDomain) -}}
+{{- if and $hasOwnServices (eq $service.type "ClusterIP") (not $service.singlePort) -}}
+8403
 {{- end -}}
 {{- end -}}
 

@@ -12,11 +12,15 @@
 {{- fail "Set service.address or service.lbDomain, not both" -}}
 {{- end -}}
 {{- $isExternal := or .Values.service.lb .Values.service.address (ne .Values.service.type "ClusterIP") -}}
+{{- $isExternal = or $isExternal .Values.service.externalType -}}
 {{- if and $isExternal (not (include "seedlog.certificate" .)) (not .Values.service.insecure) -}}
 {{- fail "Without TLS, external access lets anyone read and delete all data: enable TLS, or set service.insecure" -}}
 {{- end -}}
-{{- if and .Values.service.lbSourceRanges (eq .Values.service.type "NodePort") -}}
-{{- fail "service.lbSourceRanges cannot restrict a node port: remove it, or use another service.type" -}}
+{{- if and .Values.service.lbSourceRanges (has "NodePort" (list .Values.service.type .Values.service.externalType)) -}}
+{{- fail "service.lbSourceRanges cannot restrict a node port: remove it, or use a LoadBalancer" -}}
+{{- end -}}
+{{- if and .Values.racks (lt (len (default list .Values.racks)) (int .Values.replicaCount)) -}}
+{{- fail "racks needs an entry for each of replicaCount pods" -}}
 {{- end -}}
 {{- /* An upgrade from 0.1 with --reuse-values has no `backup`. */ -}}
 {{- $backupTarget := default "" (.Values.backup).target -}}

@@ -15,7 +15,7 @@ spec:
   ports:
     - name: grpc
       port: 8400
-      targetPort: grpc
+      targetPort: 8400
     - name: gossip
       port: 8401
       targetPort: gossip

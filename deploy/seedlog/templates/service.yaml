@@ -19,7 +19,7 @@ spec:
   ports:
     - name: grpc
       port: 8400
-      targetPort: grpc
+      targetPort: 8400
     {{- /* This port needs no login. Without TLS, checks.yaml demands service.insecure for the other types. */}}
     {{- if or (eq .Values.service.type "ClusterIP") (not (include "seedlog.certificate" .)) }}
     - name: http

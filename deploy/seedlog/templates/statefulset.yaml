@@ -1,6 +1,7 @@
 {{- $name := include "seedlog.fullname" . }}
 {{- $podDomain := include "seedlog.podDomain" . }}
 {{- $certificate := include "seedlog.certificate" . }}
+{{- $externalPort := include "seedlog.externalPort" . }}
 {{- /* These nodes begin the cluster together. Further pods do not change the list: they join the cluster, and so does
        each pod that has lost its volume. */}}
 {{- $founders := list }}
@@ -88,9 +89,24 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
+          # An image that lacks one of these settings refuses the flag, whereas it would ignore a variable.
+          args:
+            - agent
+            {{- with $externalPort }}
+            - --external-port={{ . }}
+            {{- end }}
+            {{- if .Values.racks }}
+            - --config-file=/etc/seedlog-racks/$(SEEDLOG_NODE_NAME).yaml
+            {{- end }}
           ports:
+            # The load balancers forward to this name, which Kubernetes looks up in each pod. So they reach all pods
+            # while a rolling upgrade adds or removes the external port. Everything else uses the port's number.
             - name: grpc
+              containerPort: {{ $externalPort | default 8400 }}
+            {{- if $externalPort }}
+            - name: grpc-internal
               containerPort: 8400
+            {{- end }}
             - name: gossip
               containerPort: 8401
               protocol: UDP
@@ -108,12 +124,16 @@ spec:
                   fieldPath: status.podIP
             - name: SEEDLOG_ADVERTISE_HOST
               value: $(SEEDLOG_NODE_NAME).{{ $podDomain }}
-            {{- if .Values.service.address }}
+            {{- with include "seedlog.externalAddress" . }}
             - name: SEEDLOG_ADVERTISE_CLIENT_ADDR
-              value: {{ .Values.service.address | quote }}
-            {{- else if and .Values.service.lb .Values.service.lbDomain }}
-            - name: SEEDLOG_ADVERTISE_CLIENT_ADDR
-              value: "{name}.{{ .Values.service.lbDomain }}:8400"
+              value: {{ . | quote }}
+            {{- end }}
+            {{- if not .Values.racks }}
+            # Kubernetes 1.35 and later copy this label from the machine. Without it, the node has no rack.
+            - name: SEEDLOG_RACK
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
             - name: SEEDLOG_BOOTSTRAP_EXPECT
               value: {{ join "," $founders }}
@@ -184,8 +204,20 @@ spec:
               mountPath: /etc/seedlog
               readOnly: true
             {{- end }}
-      {{- if .Values.gossip.existingSecret }}
+            {{- if .Values.racks }}
+            - name: racks
+              mountPath: /etc/seedlog-racks
+              readOnly: true
+            {{- end }}
+      {{- if or .Values.racks .Values.gossip.existingSecret }}
       volumes:
+      {{- end }}
+      {{- if .Values.racks }}
+        - name: racks
+          configMap:
+            name: {{ $name }}-racks
+      {{- end }}
+      {{- if .Values.gossip.existingSecret }}
         - name: security
           projected:
             defaultMode: 0440
