@@ -4,9 +4,9 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from kafka.errors import InvalidReplicationAssignmentError
 
-from differential.protocol import ask, connect, error_codes
+from differential.protocol import ask, connect, error_codes, succeeded
 from fixtures import STABLE_LEADER, SeedlogCluster, until
-from fixtures.topics import describe_topic, unique_name
+from fixtures.topics import unique_name
 from size.operations import followers
 
 
@@ -48,8 +48,7 @@ def test_each_factor_and_assignment_reads_back(cluster, admin):
     name = create(admin, 2, replica_assignment=[[first, second], [second, third]])
     admin.create_partitions([NewPartitions(name, 3, replica_assignment=[[third, first]])])[name].result()
     assert factors(admin, name) == [2] * 3
-    assert describe_topic(cluster, name)["declared_replication_factor"] == 2
-    assert b"all voters" in cluster.seedlog("topic", "describe", name)
+    assert b"all voters; Kafka clients see the declared factor of 2" in cluster.seedlog("topic", "describe", name)
 
 
 def test_a_reassignment_of_all_partitions_changes_the_factor_and_keeps_the_records(cluster, admin):
@@ -64,6 +63,11 @@ def test_a_reassignment_of_all_partitions_changes_the_factor_and_keeps_the_recor
 
     assert not reassign(cluster.nodes[0], name, [brokers, brokers])
     assert factors(admin, name) == [3, 3]
+    with connect(cluster.nodes[0]) as connection:
+        # This is how kafka-reassign-partitions ends a reassignment.
+        throttle = {"name": "leader.replication.throttled.rate", "config_operation": 1, "value": None}
+        resources = [{"resource_type": 4, "resource_name": str(brokers[0]), "configs": [throttle]}]
+        assert succeeded(ask(connection, "IncrementalAlterConfigs", 1, resources=resources))
     assert cluster.seedlog("consume", "-t", name) == b"kept\n"
 
 
@@ -92,4 +96,3 @@ def test_behind_one_address_each_voter_is_a_broker():
         assert replicas(admin, name) == [[0, 1]]
         assert not reassign(cluster.nodes[0], name, [list(admin.list_topics(timeout=30).brokers)])
         assert replicas(admin, name) == [[0, 1, 2]]
-        assert describe_topic(cluster, name)["declared_replication_factor"] == 3

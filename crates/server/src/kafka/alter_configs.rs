@@ -59,6 +59,10 @@ async fn alter_one(
     if resource.kind == Resource::BROKER && resource.name.is_empty() {
         return alter_defaults(handler, configs, base, validate_only).await;
     }
+    // A broker has no settings to delete. `kafka-reassign-partitions --verify` clears the throttles of each in this way.
+    if resource.kind == Resource::BROKER && configs.iter().all(|config| config.operation == ConfigChange::DELETE) {
+        return alter_defaults(handler, &[], &TopicChange::default(), true).await;
+    }
     if resource.kind != Resource::TOPIC || resource.name.is_empty() {
         let what = "only a named topic or the defaults of all brokers (--entity-default) can be altered: the settings of one \
                     broker come from its flags";

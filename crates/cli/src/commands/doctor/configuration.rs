@@ -133,6 +133,11 @@ fn check_ports(config: &Config) -> Vec<Finding> {
     if let Err(error) = listen(config.rpc_addr) {
         errors.push(StartError::Listen { what: "gRPC", addr: config.rpc_addr, error });
     }
+    if let Some(addr) = config.external_addr()
+        && let Err(error) = listen(addr)
+    {
+        errors.push(StartError::Listen { what: "external clients", addr, error });
+    }
     if let Some(addr) = config.http_addr
         && let Err(error) = listen(addr)
     {
