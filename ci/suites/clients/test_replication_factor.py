@@ -79,7 +79,9 @@ def test_the_factor_outlasts_changes_of_the_membership():
         gone = followers(cluster)[0]
         gone.kill()
         cluster.nodes.remove(gone)
-        until("the node is removed", lambda: not cluster.try_seedlog("cluster", "remove", gone.name, "--yes").returncode)
+        until(
+            "the node is removed", lambda: not cluster.try_seedlog("cluster", "remove", gone.name, "--yes").returncode
+        )
         until("the topic without a factor has two replicas", lambda: factors(admin, undeclared) == [2])
         partition = admin.list_topics(declared, timeout=30).topics[declared].partitions[0]
         assert (len(partition.replicas), len(partition.isrs)) == (3, 2)

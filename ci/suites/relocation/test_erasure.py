@@ -47,7 +47,14 @@ def digests(cluster):
     """The checksum and the length of each partition's offsets, timestamps and values."""
     found = []
     for partition in range(PARTITIONS):
-        consume = [cluster.program, "consume", "live", f"-p{partition}", "--format=%o %T %s\n", f"--addr={cluster.brokers}"]
+        consume = [
+            cluster.program,
+            "consume",
+            "live",
+            f"-p{partition}",
+            "--format=%o %T %s\n",
+            f"--addr={cluster.brokers}",
+        ]
         with running(*consume, stdout=subprocess.PIPE) as records:
             checksum, length = subprocess.check_output(["cksum"], stdin=records.stdout).split()
             assert records.wait() == 0
