@@ -87,7 +87,7 @@ def test_the_factor_outlasts_changes_of_the_membership():
         assert (len(partition.replicas), len(partition.isrs)) == (3, 2)
 
 
-def test_behind_one_address_each_voter_is_a_broker():
+def test_behind_one_address_the_factor_reads_back_and_can_be_raised():
     cluster = SeedlogCluster(3, [STABLE_LEADER])
     address = cluster.nodes[0].address
     for node in cluster.nodes:
@@ -96,5 +96,10 @@ def test_behind_one_address_each_voter_is_a_broker():
         admin = AdminClient({"bootstrap.servers": address})
         name = create(admin, 1, 2)
         assert replicas(admin, name) == [[0, 1]]
-        assert not reassign(cluster.nodes[0], name, [list(admin.list_topics(timeout=30).brokers)])
+        assert list(admin.list_topics(timeout=30).brokers) == [0]
+
+        with connect(cluster.nodes[0]) as connection:
+            ask(connection, "ApiVersions", 3, client_software_name="sarama", client_software_version="1.0")
+            brokers = [broker["node_id"] for broker in ask(connection, "Metadata", 9, topics=[])["brokers"]]
+        assert not reassign(cluster.nodes[0], name, [brokers])
         assert replicas(admin, name) == [[0, 1, 2]]

@@ -60,7 +60,7 @@ def kcat(cluster: SeedlogCluster) -> list[str]:
 
 def test_clients_learn_only_the_address_of_the_balancer(cluster):
     brokers = json.loads(run(*kcat(cluster), "-L", "-J"))["brokers"]
-    assert [broker["name"] for broker in brokers] == [ADDRESS] * 3
+    assert [broker["name"] for broker in brokers] == [ADDRESS]
 
     servers = json.loads(cluster.seedlog("cluster", "nodes", "--output=json", "--addr", ADDRESS))
     assert [server["rpc_addr"] for server in servers] == [ADDRESS] * 3

@@ -222,7 +222,9 @@ impl Connection {
             Api::SaslHandshake => respond!(|handler, request| sasl.handshake(handler, request)),
             Api::SaslAuthenticate => respond!(|handler, request| Box::pin(sasl.authenticate(handler, request)).await?),
             Api::FindCoordinator => respond!(metadata::find_coordinator),
-            Api::Metadata => respond!(|handler, request| Box::pin(metadata::metadata(handler, request)).await?),
+            Api::Metadata => {
+                respond!(|handler, request| Box::pin(metadata::metadata(handler, request, software)).await?)
+            }
             Api::DescribeCluster => {
                 respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request)).await?)
             }

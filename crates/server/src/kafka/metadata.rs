@@ -1,6 +1,6 @@
 //! Metadata, DescribeCluster and FindCoordinator, with which a client discovers brokers, topics and coordinators.
 
-use super::brokers::Brokers;
+use super::brokers::{Brokers, single_address};
 use super::duplicates::distinct;
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
@@ -8,6 +8,7 @@ use super::handler::Handler;
 use super::operations;
 use super::replicas::declared_factor;
 use super::topic_id::{resolve_uuid, uuid};
+use super::versions::ClientSoftware;
 use crate::native::servers::format_cluster_id;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
@@ -55,7 +56,11 @@ async fn confirm(handler: &Handler) -> io::Result<bool> {
 ///
 /// # Errors
 /// As [`confirm`].
-pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Result<MetadataResponse> {
+pub async fn metadata(
+    handler: &mut Handler,
+    request: MetadataRequest,
+    software: &ClientSoftware,
+) -> io::Result<MetadataResponse> {
     let service = &handler.service.clone();
     let is_authorized = confirm(handler).await?;
     // In version 0, an empty list asks for all topics.
@@ -84,6 +89,9 @@ pub async fn metadata(handler: &mut Handler, request: MetadataRequest) -> io::Re
         controller_id: brokers.leader_id,
         ..MetadataResponse::default()
     };
+    if single_address(service).is_some() && !software.identifies_brokers_by_id() {
+        response.brokers.truncate(1);
+    }
     if request.include_cluster_operations {
         response.authorized_operations = operations::of_cluster(service);
     }

@@ -16,7 +16,7 @@ use madsim::runtime::{Handle, NodeHandle};
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_api::v1::{PartitionOffset, Retention};
-use seedlog_auth::{Acl, MODEL};
+use seedlog_auth::{Acl, PREFIX_MODEL};
 use seedlog_client::mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorOptions};
 use seedlog_client::{Cluster, Record, TopicChange};
 use seedlog_runtime::rpc::Identity;
@@ -102,7 +102,7 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
     });
 
     let hidden = [Hidden::Nothing, Hidden::Topic, Hidden::Group][rng.random_range(0..3)];
-    let acl = Acl::new(MODEL, &hidden.policy())?;
+    let acl = Acl::new(PREFIX_MODEL, &hidden.policy())?;
     let mut source = Plan { site: 1, nodes: 1, ..(*plan).clone() };
     source.config.group_retention_ms = Plan::default().config.group_retention_ms;
     let source = Arc::new(source);
@@ -223,7 +223,7 @@ impl Move {
 
     fn hide(&mut self, hidden: Hidden) -> ScriptResult {
         self.hidden = hidden;
-        Ok(self.acl.replace(MODEL, &hidden.policy())?)
+        Ok(self.acl.replace(PREFIX_MODEL, &hidden.policy())?)
     }
 
     async fn remedy(&mut self, error: MirrorError) -> ScriptResult {

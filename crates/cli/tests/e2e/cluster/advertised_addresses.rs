@@ -85,11 +85,11 @@ async fn without_tls_a_kafka_client_learns_the_list_and_a_local_command_does_not
 }
 
 #[tokio::test]
-async fn behind_one_address_each_node_names_the_same_brokers() {
+async fn behind_one_address_each_node_names_the_same_one_broker() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Preloaded::start(dir.path(), "", &["--advertise-client-addr=log.example.org:443"]);
     let (first, told) = metadata(&Dialer::default(), &cluster.nodes[0].rpc).await;
-    assert_eq!(told, ["log.example.org:443"; 3]);
+    assert_eq!(told, ["log.example.org:443"]);
     assert!(first.topics[0].partitions[0].offline_replicas.is_empty(), "{first:?}");
     for node in &cluster.nodes[1..] {
         // A node that is not ready closes the connection.
