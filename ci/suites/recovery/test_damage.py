@@ -31,6 +31,8 @@ def test_a_consumer_gets_the_records_around_the_damage_and_an_error_for_it(fetch
 
         result = cluster.try_seedlog("consume", "orders")
         assert (result.returncode, len(result.stdout.splitlines())) == (1, DAMAGED)
+        found = cluster.try_seedlog("consume", "orders", "--search=record-001")
+        assert (found.returncode, len(found.stdout.splitlines())) == (1, 100)
 
 
 def damage(cluster, text):

@@ -117,7 +117,9 @@ def compile_protos(files: dict[str, str]) -> descriptor_pool.DescriptorPool:
         for name, text in files.items():
             Path(directory, name).write_text(text)
         output = Path(directory, "descriptors")
-        includes = [f"-I{directory}", f"-I{Path(grpc_tools.__file__).parent / '_proto'}"]
+        # The well-known types, and those of `google/type`.
+        tools = Path(grpc_tools.__file__).parent
+        includes = [f"-I{path}" for path in (directory, tools / "_proto", tools.parent)]
         assert protoc.main(["protoc", *includes, "--include_imports", f"--descriptor_set_out={output}", *files]) == 0
 
         pool = descriptor_pool.DescriptorPool()

@@ -1,8 +1,10 @@
 """Records with schemas in the web UI, the HTTP API and the CLI, with a real registry and real serializers."""
 
 import base64
+import http.server
 import json
 import socket
+import threading
 import urllib.error
 import urllib.request
 import uuid
@@ -141,6 +143,32 @@ def test_without_a_registry_the_ui_names_the_setting(connect):
         expect(ui.values).to_contain_text("Schema 9999?")
         expect(ui.main).to_contain_text("give it the setting schema-registry")
         ui.screenshot("schemas-no-registry")
+
+
+@pytest.mark.parametrize("status", [404, 503])
+def test_a_group_waits_for_a_registry_that_is_down(status):
+    statuses = [status]
+
+    class Registry(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response_only(statuses[-1])
+            self.end_headers()
+            self.wfile.write(json.dumps({"schema": '"int"'}).encode())
+
+    with (
+        http.server.HTTPServer(("127.0.0.1", 0), Registry) as registry,
+        SeedlogCluster(1, [f"--schema-registry=http://127.0.0.1:{registry.server_port}"]) as cluster,
+    ):
+        threading.Thread(target=registry.serve_forever, daemon=True).start()
+        write(cluster.nodes[0], "default", [{"key_text": "k", "value": encoded(b"\0\0\0\0\1\x54")}])
+        for selection in "--group=export", "--key=k":
+            failed = cluster.try_seedlog("consume", "--decode", selection, "--timeout=1s")
+            assert (failed.returncode, failed.stdout) == (1, b"")
+            assert f"HTTP status {status}".encode() in failed.stderr
+
+        statuses.append(200)
+        assert cluster.seedlog("consume", "--decode", "--group=export") == b"42\n"
+        registry.shutdown()
 
 
 def test_a_registry_that_hangs_delays_no_client_and_its_password_stays_secret(tmp_path):

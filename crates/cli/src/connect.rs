@@ -20,7 +20,7 @@ pub const ADDR: &str = "SEEDLOG_ADDR";
 pub const ADDR_ALIASES: [&str; 2] = ["bootstrap-server", "brokers"];
 
 /// How long `--timeout` is by default if the cluster has several nodes.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the only node may take to respond. There is no other node to try, and the disk may be slow.
 const SINGLE_NODE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum time to wait for a leader if `--timeout` is not given.

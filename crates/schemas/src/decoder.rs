@@ -1,6 +1,6 @@
 //! [`Decoder`]: decodes the keys and values of one read, within a budget of output and of requests to the registry.
 
-use crate::schema::{DecodeError, Schema, SchemaFormat, SchemaLookup, SchemaRegistry, SubjectFilter};
+use crate::schema::{DecodeError, Schema, SchemaFormat, SchemaLookup, SchemaName, SchemaRegistry, SubjectFilter};
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,10 +32,19 @@ pub fn schema_id(bytes: &[u8]) -> Option<u32> {
     u32::try_from(i32::from_be_bytes(id)).ok().filter(|id| *id > 0)
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecordPart {
     Key,
     Value,
+}
+
+impl RecordPart {
+    fn subject(self, topic: &str) -> String {
+        match self {
+            RecordPart::Key => format!("{topic}-key"),
+            RecordPart::Value => format!("{topic}-value"),
+        }
+    }
 }
 
 /// A key or a value that names a schema.
@@ -48,10 +57,11 @@ pub struct Decoded<'a> {
     pub json: Result<&'a [u8], DecodeError>,
 }
 
-/// A registry as one caller may see it.
+/// A registry as one reader of a topic may see it.
 #[derive(Clone)]
 pub struct RegistryView {
     pub registry: Arc<dyn SchemaRegistry>,
+    pub topic: Arc<str>,
     /// `None` if the caller may see all schemas.
     pub filter: Option<Arc<SubjectFilter>>,
 }
@@ -60,10 +70,10 @@ pub struct RegistryView {
 #[derive(Default)]
 pub struct Decoder {
     registry: Option<RegistryView>,
-    schemas: BTreeMap<u32, Arc<dyn Schema>>,
+    schemas: BTreeMap<(RecordPart, u32), Arc<dyn Schema>>,
     schema_bytes: usize,
     /// A schema can have thousands of subjects, which are too many to check for each record.
-    denials: BTreeMap<u32, DecodeError>,
+    denials: BTreeMap<(RecordPart, u32), DecodeError>,
     fetch_time: Duration,
     /// By [`RecordPart`].
     failures: [Vec<DecodeError>; 2],
@@ -95,11 +105,17 @@ impl Decoder {
         self.output_bytes += self.json.len();
 
         // Kafka's LongSerializer writes eight bytes, which look like a schema id for numbers from 2^24 on.
-        let does_not_fit = written.as_ref().is_err_and(|error| !error.is_transient());
+        let does_not_fit = written.as_ref().is_err_and(|error| !error.is_transient() || self.expects_no_key_schema());
         if does_not_fit && part == RecordPart::Key && bytes.len() == size_of::<i64>() {
             return None;
         }
         Some(Decoded { schema_id, format, json: written.map(|()| &self.json[..]) })
+    }
+
+    /// Whether there is no registry, or it has refused so many ids of keys that the others are not requested.
+    fn expects_no_key_schema(&self) -> bool {
+        let failures = &self.failures[RecordPart::Key as usize];
+        self.registry.is_none() || failures.iter().filter(|error| !error.is_transient()).count() >= FAILED_FETCHES_MAX
     }
 
     /// Returns the schema with this id, which the `part` of a record has named.
@@ -108,18 +124,21 @@ impl Decoder {
     /// If there is no registry, if it has no valid schema with this id, if the caller may not see the schema, or if the
     /// budget of requests is used up.
     pub fn schema(&mut self, part: RecordPart, id: u32) -> SchemaLookup {
-        if let Some(known) = self.schemas.get(&id) {
+        if let Some(known) = self.schemas.get(&(part, id)) {
             return Ok(known.clone());
         }
-        if let Some(denial) = self.denials.get(&id) {
+        if let Some(denial) = self.denials.get(&(part, id)) {
             return Err(denial.clone());
         }
-        let Some(RegistryView { registry, filter }) = &self.registry else {
-            return Err(DecodeError::new("this node has no schema registry: give it the setting schema-registry"));
+        let Some(RegistryView { registry, topic, filter }) = &self.registry else {
+            return Err(DecodeError::transient(
+                "this node has no schema registry: give it the setting schema-registry",
+            ));
         };
 
         let failures = &mut self.failures[part as usize];
-        let lookup = match registry.cached(id, filter.as_deref()) {
+        let name = SchemaName { id, subject: part.subject(topic) };
+        let lookup = match registry.cached(&name, filter.as_deref()) {
             Some(lookup) => lookup,
             None if self.fetch_time >= FETCH_TIME_MAX => {
                 let what = format!("schema {id} was not requested, because the registry is slow; try again");
@@ -127,19 +146,18 @@ impl Decoder {
             }
             None if failures.len() >= FAILED_FETCHES_MAX => {
                 let what = format!("schema {id} was not requested, because {FAILED_FETCHES_MAX} others have failed");
-                let is_transient = failures.iter().any(DecodeError::is_transient);
-                Err(if is_transient { DecodeError::transient(what) } else { DecodeError::new(what) })
+                Err(DecodeError::transient(what))
             }
             None => {
                 let started_at = clock::now();
-                let lookup = registry.fetch(id, filter.as_deref()).inspect_err(|error| failures.push(error.clone()));
+                let lookup = registry.fetch(&name, filter.as_deref()).inspect_err(|error| failures.push(error.clone()));
                 self.fetch_time += started_at.elapsed();
                 lookup
             }
         };
 
         if let Some(denial) = lookup.as_ref().err().filter(|error| error.is_denied()) {
-            self.denials.insert(id, denial.clone());
+            self.denials.insert((part, id), denial.clone());
         }
         // Other failures are not kept here, because there can be one for each record. The registry caches them.
         let schema = lookup?;
@@ -148,7 +166,7 @@ impl Decoder {
             self.schema_bytes = 0;
         }
         self.schema_bytes += schema.memory();
-        self.schemas.insert(id, schema.clone());
+        self.schemas.insert((part, id), schema.clone());
         Ok(schema)
     }
 
@@ -190,14 +208,14 @@ mod tests {
     }
 
     impl SchemaRegistry for CountingRegistry {
-        fn cached(&self, _: u32, _: Option<&SubjectFilter>) -> Option<SchemaLookup> {
+        fn cached(&self, _: &SchemaName, _: Option<&SubjectFilter>) -> Option<SchemaLookup> {
             None
         }
 
-        fn fetch(&self, id: u32, _: Option<&SubjectFilter>) -> SchemaLookup {
+        fn fetch(&self, name: &SchemaName, _: Option<&SubjectFilter>) -> SchemaLookup {
             self.fetches.fetch_add(1, Ordering::Relaxed);
             let source = SchemaSource { format: SchemaFormat::Json, text: " ".repeat(100_000), references: Vec::new() };
-            match id {
+            match name.id {
                 ..=1000 => Ok(Arc::new(Expanding(source))),
                 1001 => Err(DecodeError::transient("unavailable")),
                 _ => Err(DecodeError::new("unknown")),
@@ -206,7 +224,7 @@ mod tests {
     }
 
     fn decoder_of(registry: Arc<CountingRegistry>) -> Decoder {
-        Decoder::new(Some(RegistryView { registry, filter: None }))
+        Decoder::new(Some(RegistryView { registry, topic: "orders".into(), filter: None }))
     }
 
     fn framed(id: u32) -> Vec<u8> {
@@ -248,6 +266,16 @@ mod tests {
         assert!((2000..3000).all(|id| !decodes(&mut decoder, RecordPart::Key, id, 1)));
         assert!((0..10).all(|_| decodes(&mut decoder, RecordPart::Value, 1, 1)));
         assert_eq!(registry.fetches.load(Ordering::Relaxed), FAILED_FETCHES_MAX + 1);
+    }
+
+    #[test]
+    fn a_schema_that_was_not_requested_is_no_lasting_error() {
+        let mut decoder = decoder_of(Arc::default());
+        assert!((2000..2100).all(|id| !decodes(&mut decoder, RecordPart::Value, id, 1)));
+        assert!(decoder.schema(RecordPart::Value, 1).is_err_and(|error| error.is_transient()));
+
+        let number = |id| [framed(id), vec![1, 2, 3]].concat();
+        assert!((2000..2100).all(|id| decoder.decode(RecordPart::Key, &number(id), 10).is_none()));
     }
 
     #[test]

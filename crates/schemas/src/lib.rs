@@ -22,5 +22,6 @@ pub use field::{BadFieldCondition, FieldCondition};
 #[cfg(feature = "registry")]
 pub use registry::{BadRegistrySettings, HttpRegistry, RegistrySettings};
 pub use schema::{
-    DecodeError, Schema, SchemaFile, SchemaFormat, SchemaLookup, SchemaRegistry, SchemaSource, SubjectFilter,
+    DecodeError, Schema, SchemaFile, SchemaFormat, SchemaLookup, SchemaName, SchemaRegistry, SchemaSource,
+    SubjectFilter,
 };

@@ -108,13 +108,21 @@ pub type SchemaLookup = Result<Arc<dyn Schema>, DecodeError>;
 /// Says whether a caller may see the schemas of a subject.
 pub type SubjectFilter = dyn Fn(&str) -> bool + Send + Sync;
 
-/// Finds schemas by their ids.
+/// What a record says about its schema. Each context of a registry has its own ids, and the subject selects one.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SchemaName {
+    pub id: u32,
+    /// `TOPIC-key` or `TOPIC-value`. The schema need not be registered under it.
+    pub subject: String,
+}
+
+/// Finds the schemas that records name.
 ///
 /// With a `filter`, a schema is denied unless it, and each schema that it refers to, has a subject that passes.
 pub trait SchemaRegistry: std::fmt::Debug + Send + Sync {
     /// The result of a recent lookup, if there is one. Does not block.
-    fn cached(&self, id: u32, filter: Option<&SubjectFilter>) -> Option<SchemaLookup>;
+    fn cached(&self, name: &SchemaName, filter: Option<&SubjectFilter>) -> Option<SchemaLookup>;
 
     /// Asks the registry. Blocks for up to a few seconds, so call it on a thread for blocking work.
-    fn fetch(&self, id: u32, filter: Option<&SubjectFilter>) -> SchemaLookup;
+    fn fetch(&self, name: &SchemaName, filter: Option<&SubjectFilter>) -> SchemaLookup;
 }

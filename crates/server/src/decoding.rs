@@ -24,7 +24,7 @@ pub fn decode_record(decoder: &mut Decoder, record: &Record) -> DecodedRecord {
                 bytes_left -= json.len();
                 DecodedData { json: String::from_utf8_lossy(json).into_owned(), ..data }
             }
-            Err(error) => DecodedData { error: error.to_string(), ..data },
+            Err(error) => DecodedData { error: error.to_string(), is_transient: error.is_transient(), ..data },
         })
     };
     let key = record.key.as_deref().and_then(|key| decode(RecordPart::Key, key));

@@ -31,15 +31,15 @@ impl CacheEntry {
 }
 
 impl SchemaCache {
-    pub fn current(&self, request: SchemaRequest, now: Instant) -> Option<CacheEntry> {
-        let entry = self.entries.get(&request)?;
+    pub fn current(&self, request: &SchemaRequest, now: Instant) -> Option<CacheEntry> {
+        let entry = self.entries.get(request)?;
         let lifetime = if entry.is_failure() { FAILURE_LIFETIME } else { SCHEMA_LIFETIME };
         (now < entry.inserted_at + lifetime).then(|| entry.clone())
     }
 
     /// Returns a schema even if it has expired.
-    pub fn expired(&self, request: SchemaRequest) -> Option<RegisteredSchema> {
-        self.entries.get(&request).filter(|entry| !entry.is_failure()).map(|entry| entry.schema.clone())
+    pub fn expired(&self, request: &SchemaRequest) -> Option<RegisteredSchema> {
+        self.entries.get(request).filter(|entry| !entry.is_failure()).map(|entry| entry.schema.clone())
     }
 
     /// Adds a result, and removes the oldest ones if necessary. A failure never displaces another id's schema.
@@ -57,7 +57,7 @@ impl SchemaCache {
 
     fn remove_oldest(&mut self, is_candidate: impl Fn(&CacheEntry) -> bool) {
         let candidates = self.entries.iter().filter(|(_, entry)| is_candidate(entry));
-        if let Some((&request, _)) = candidates.min_by_key(|(_, entry)| entry.inserted_at) {
+        if let Some(request) = candidates.min_by_key(|(_, entry)| entry.inserted_at).map(|(key, _)| key.clone()) {
             self.entries.remove(&request);
         }
     }
@@ -67,10 +67,10 @@ impl SchemaCache {
 mod tests {
     use super::*;
     use crate::formats::parse;
-    use crate::schema::{DecodeError, SchemaFormat, SchemaLookup, SchemaSource};
+    use crate::schema::{DecodeError, SchemaFormat, SchemaLookup, SchemaName, SchemaSource};
 
     fn request(id: u32) -> SchemaRequest {
-        SchemaRequest { id, with_subjects: false }
+        SchemaRequest { name: SchemaName { id, subject: String::new() }, with_subjects: false }
     }
 
     fn without_subjects(lookup: SchemaLookup) -> RegisteredSchema {
@@ -91,11 +91,11 @@ mod tests {
         for id in 1000..2500 {
             cache.insert(request(id), without_subjects(Err(DecodeError::new("unknown"))), start);
         }
-        let schemas: Vec<_> = (1..=100).filter(|id| cache.current(request(*id), start).is_some()).collect();
+        let schemas: Vec<_> = (1..=100).filter(|id| cache.current(&request(*id), start).is_some()).collect();
         assert_eq!(schemas, Vec::from_iter(81..=100));
         assert_eq!(cache.entries.len(), 20 + FAILURES_MAX);
 
         let later = start + 2 * SCHEMA_LIFETIME;
-        assert!(cache.current(request(100), later).is_none() && cache.expired(request(100)).is_some());
+        assert!(cache.current(&request(100), later).is_none() && cache.expired(&request(100)).is_some());
     }
 }

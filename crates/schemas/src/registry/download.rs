@@ -2,8 +2,9 @@
 
 use super::http::{RegistryClient, RequestError};
 use super::subjects::{SchemaRequest, SchemaSubjects};
-use crate::schema::{SchemaFile, SchemaFormat, SchemaSource};
+use crate::schema::{SchemaFile, SchemaFormat, SchemaName, SchemaSource};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 
 /// The limits for a schema and its references together.
@@ -11,6 +12,8 @@ const RESPONSE_BYTES_MAX: usize = 512 << 10;
 const REFERENCES_MAX: usize = 100;
 /// The limit for their lists of subjects. The schema of a key can belong to every topic.
 const SUBJECT_BYTES_MAX: usize = 2 << 20;
+/// A soft-deleted schema may still have records.
+const INCLUDING_DELETED: (&str, &str) = ("deleted", "true");
 
 /// The response for a schema id, and for a version of a subject.
 #[derive(Deserialize)]
@@ -18,6 +21,8 @@ const SUBJECT_BYTES_MAX: usize = 2 << 20;
 struct SchemaResponse {
     /// Absent in the response for a schema id.
     id: Option<i64>,
+    /// With its context. Some registries leave it out for a schema id.
+    subject: Option<String>,
     schema: String,
     /// Absent for Avro.
     schema_type: Option<String>,
@@ -50,7 +55,7 @@ struct Download<'a> {
 /// Adds the `subjects` of each schema before it looks at its content, so that they also cover what an error reveals.
 pub async fn download_schema(
     client: &RegistryClient,
-    SchemaRequest { id, with_subjects }: SchemaRequest,
+    SchemaRequest { name: SchemaName { id, subject }, with_subjects }: SchemaRequest,
     subjects: &mut SchemaSubjects,
 ) -> Result<SchemaSource, RequestError> {
     let mut download = Download {
@@ -61,21 +66,27 @@ pub async fn download_schema(
         seen: BTreeSet::new(),
         files: Vec::new(),
     };
-    let response = download.get(&["schemas", "ids", &id.to_string()]).await?;
-    download.add_subjects(Some(id.into()), None).await?;
+    let response = download.get(&["schemas", "ids", &id.to_string()], ("subject", &subject)).await?;
+    if with_subjects {
+        let listed = download.list_subjects(id.into(), &subject).await?;
+        download.add_subjects(listed);
+    }
     let format = match response.schema_type.as_deref() {
         None | Some("AVRO") => SchemaFormat::Avro,
         Some("PROTOBUF") => SchemaFormat::Protobuf,
         Some("JSON") => SchemaFormat::Json,
         Some(other) => return Err(RequestError::Unusable(format!("its type {:.32} is not supported", other))),
     };
-    download.add_references(response.references).await?;
+    download.add_references(&response).await?;
     Ok(SchemaSource { format, text: response.schema, references: download.files })
 }
 
 impl Download<'_> {
-    async fn add_references(&mut self, references: Option<Vec<Reference>>) -> Result<(), RequestError> {
-        for reference in references.into_iter().flatten() {
+    async fn add_references(&mut self, parent: &SchemaResponse) -> Result<(), RequestError> {
+        for mut reference in parent.references.iter().flatten().cloned() {
+            if context_prefix(&reference.subject).is_empty() {
+                reference.subject.insert_str(0, parent.subject.as_deref().map_or("", context_prefix));
+            }
             if !self.seen.insert(reference.clone()) {
                 continue;
             }
@@ -84,60 +95,76 @@ impl Download<'_> {
             }
 
             let Reference { name, subject, version } = reference;
-            let response = match self.get(&["subjects", &subject, "versions", &version.to_string()]).await {
+            let path = ["subjects", &subject, "versions", &version.to_string()];
+            let response = match self.get(&path, INCLUDING_DELETED).await {
                 Err(RequestError::NotFound) => {
                     let what = format!("the registry lacks its reference, version {version} of {subject:.200}");
                     return Err(RequestError::Unusable(what));
                 }
                 response => response?,
             };
-            self.add_subjects(response.id, Some(subject)).await?;
-            Box::pin(self.add_references(response.references)).await?;
+            if self.subjects.is_some() {
+                let listed = self.subjects_of_reference(response.id, subject).await?;
+                self.add_subjects(listed);
+            }
+            Box::pin(self.add_references(&response)).await?;
             self.files.push(SchemaFile { name, text: response.schema });
         }
         Ok(())
     }
 
-    /// Adds the subjects of the schema with this id. A reference names one of them, `named`.
-    async fn add_subjects(&mut self, id: Option<i64>, named: Option<String>) -> Result<(), RequestError> {
-        if self.subjects.is_none() {
-            return Ok(());
-        }
-        let mut listed = match id {
-            Some(id) => self.list_subjects(id).await?,
-            None => BTreeSet::new(),
-        };
-        // The same id is another schema in another context of the registry.
-        if let Some(named) = named.filter(|named| !listed.contains(named)) {
-            listed = BTreeSet::from([named]);
-        }
+    fn add_subjects(&mut self, listed: BTreeSet<String>) {
         if let Some(subjects) = &mut self.subjects {
             subjects.push(listed);
         }
-        Ok(())
     }
 
-    /// Includes soft-deleted subjects, whose records may still exist. Apicurio's older API has only this route, and not
-    /// `schemas/ids/ID/subjects`.
-    async fn list_subjects(&mut self, id: i64) -> Result<BTreeSet<String>, RequestError> {
-        let path = ["schemas", "ids", &id.to_string(), "versions"];
-        let unusable = |why| RequestError::Unusable(format!("its list of subjects {why}"));
-        let body = match self.client.get(&path, Some("deleted=true"), self.subject_bytes_left).await {
-            Err(RequestError::NotFound) => return Ok(BTreeSet::new()),
-            body => body?.ok_or_else(|| unusable(format!("has more than {SUBJECT_BYTES_MAX} bytes")))?,
+    /// A reference names one subject of the schema with this id.
+    async fn subjects_of_reference(
+        &mut self,
+        id: Option<i64>,
+        named: String,
+    ) -> Result<BTreeSet<String>, RequestError> {
+        let listed = match id {
+            Some(id) => self.list_subjects(id, &named).await?,
+            None => BTreeSet::new(),
         };
+        // Otherwise the list belongs to another context of the registry, where the same id is another schema.
+        Ok(if listed.contains(&named) { listed } else { BTreeSet::from([named]) })
+    }
+
+    /// `subject` selects the context. Apicurio's older API has only this route, and not `schemas/ids/ID/subjects`.
+    async fn list_subjects(&mut self, id: i64, subject: &str) -> Result<BTreeSet<String>, RequestError> {
+        let path = ["schemas", "ids", &id.to_string(), "versions"];
+        let too_long =
+            || RequestError::Unusable(format!("its list of subjects has more than {SUBJECT_BYTES_MAX} bytes"));
+        let body =
+            match self.client.get(&path, &[("subject", subject), INCLUDING_DELETED], self.subject_bytes_left).await {
+                Err(RequestError::NotFound) => return Ok(BTreeSet::new()),
+                body => body?.ok_or_else(too_long)?,
+            };
         self.subject_bytes_left -= body.len();
-        let versions: Vec<SubjectVersion> =
-            serde_json::from_slice(&body).map_err(|_| unusable("is invalid".to_owned()))?;
+        let versions: Vec<SubjectVersion> = parse(&body, "a list of subjects")?;
         Ok(versions.into_iter().map(|version| version.subject).collect())
     }
 
-    async fn get(&mut self, path: &[&str]) -> Result<SchemaResponse, RequestError> {
-        let Some(body) = self.client.get(path, None, self.bytes_left).await? else {
+    async fn get(&mut self, path: &[&str], parameter: (&str, &str)) -> Result<SchemaResponse, RequestError> {
+        let Some(body) = self.client.get(path, &[parameter], self.bytes_left).await? else {
             return Err(RequestError::Unusable(format!("it has more than {RESPONSE_BYTES_MAX} bytes")));
         };
         self.bytes_left -= body.len();
-        // The parser's error could quote the response.
-        serde_json::from_slice(&body).map_err(|_| RequestError::Unusable("the response is not a schema".to_owned()))
+        parse(&body, "a schema")
     }
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8], expected: &str) -> Result<T, RequestError> {
+    // The parser's error could quote the response.
+    serde_json::from_slice(body)
+        .map_err(|_| RequestError::UnexpectedResponse(format!("the response is not {expected}")))
+}
+
+/// The `:.CONTEXT:` at the start of a subject. It is empty in the default context.
+fn context_prefix(subject: &str) -> &str {
+    let context_bytes = subject.strip_prefix(":.").and_then(|rest| rest.find(':'));
+    &subject[..context_bytes.map_or(0, |bytes| bytes + ":.:".len())]
 }

@@ -1,8 +1,10 @@
 //! [`RegistryClient`]: sends requests to the configured registry and to no other address, at a bounded rate.
 
-use reqwest::{Certificate, StatusCode, Url, header, redirect};
+use reqwest::{Certificate, Response, Url, header, redirect};
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
+use serde::Deserialize;
+use std::ops::Range;
 use std::time::Duration;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -10,6 +12,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// After the registry was unavailable, requests fail at once for this long, so that few reads wait for a timeout.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The codes for a missing subject, version or schema. A registry gives an unknown path the code 404.
+const NOT_FOUND_CODES: Range<u32> = 40400..40500;
+const ERROR_BYTES_MAX: usize = 16 << 10;
 
 /// How to reach a registry.
 pub struct RegistrySettings {
@@ -39,12 +44,23 @@ pub enum BadRegistrySettings {
 /// Why a request has failed. Callers see these messages, so they quote nothing from a response.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum RequestError {
+    /// The registry itself has said so, and not a proxy.
     #[error("the schema registry does not have it")]
     NotFound,
     #[error("the schema registry is not available: {0}")]
     Unavailable(String),
+    /// The response says nothing about the schema, so the next one may differ.
+    #[error("{0}")]
+    UnexpectedResponse(String),
+    /// The schema exceeds a limit, or is incomplete.
     #[error("{0}")]
     Unusable(String),
+}
+
+/// The body of an error of the registry.
+#[derive(Deserialize)]
+struct ErrorResponse {
+    error_code: u32,
 }
 
 struct Credentials {
@@ -96,7 +112,7 @@ impl RegistryClient {
     pub async fn get(
         &self,
         path: &[&str],
-        query: Option<&str>,
+        query: &[(&str, &str)],
         bytes_max: usize,
     ) -> Result<Option<Vec<u8>>, RequestError> {
         if let Some(outage) = self.outage.lock().as_ref().filter(|outage| clock::now() < outage.until) {
@@ -121,30 +137,38 @@ impl RegistryClient {
     async fn send(
         &self,
         path: &[&str],
-        query: Option<&str>,
+        query: &[(&str, &str)],
         bytes_max: usize,
     ) -> Result<Option<Vec<u8>>, RequestError> {
         let mut url = self.url.clone();
         // This escapes each segment, so a subject cannot lead to another path or host.
         url.path_segments_mut().expect("an HTTP URL has a path").pop_if_empty().extend(path);
-        url.set_query(query);
+        url.query_pairs_mut().extend_pairs(query);
         let accepted = "application/vnd.schemaregistry.v1+json, application/json";
         let mut request = self.http.get(url).header(header::ACCEPT, accepted);
         if let Some(Credentials { user, password }) = &self.credentials {
             request = request.basic_auth(user, Some(password));
         }
 
-        let mut response = request.send().await.map_err(transport_error)?;
-        check_status(response.status())?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
-            if body.len() + chunk.len() > bytes_max {
-                return Ok(None);
-            }
-            body.extend_from_slice(&chunk);
+        let response = request.send().await.map_err(transport_error)?;
+        match response.status().as_u16() {
+            200 => read_body(response, bytes_max).await,
+            404 => Err(not_found_error(&read_body(response, ERROR_BYTES_MAX).await?.unwrap_or_default())),
+            status => Err(status_error(status)),
         }
-        Ok(Some(body))
     }
+}
+
+/// `None` if the body has more than `bytes_max` bytes.
+async fn read_body(mut response: Response, bytes_max: usize) -> Result<Option<Vec<u8>>, RequestError> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
+        if body.len() + chunk.len() > bytes_max {
+            return Ok(None);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(Some(body))
 }
 
 fn parse_url(text: &str) -> Result<Url, BadRegistrySettings> {
@@ -162,16 +186,22 @@ fn parse_credentials(text: &str) -> Result<Credentials, BadRegistrySettings> {
     Ok(Credentials { user: user.to_owned(), password: password.to_owned() })
 }
 
-fn check_status(status: StatusCode) -> Result<(), RequestError> {
-    let responded = || format!("the schema registry responded with HTTP status {}", status.as_u16());
-    match status.as_u16() {
-        200 => Ok(()),
-        404 => Err(RequestError::NotFound),
-        300..=399 => Err(RequestError::Unusable(format!("{}, and redirects are not followed", responded()))),
-        401 | 403 => Err(RequestError::Unusable(format!("{}: check schema-registry-credentials-file", responded()))),
-        429 | 502..=504 => Err(RequestError::Unavailable(format!("HTTP status {}", status.as_u16()))),
-        _ => Err(RequestError::Unusable(responded())),
+fn not_found_error(body: &[u8]) -> RequestError {
+    match serde_json::from_slice(body) {
+        Ok(ErrorResponse { error_code }) if NOT_FOUND_CODES.contains(&error_code) => RequestError::NotFound,
+        _ => status_error(404),
     }
+}
+
+fn status_error(status: u16) -> RequestError {
+    let advice = match status {
+        300..=399 => ", and redirects are not followed",
+        401 | 403 => ": check schema-registry-credentials-file",
+        404 => ", but not with one of its error codes: check the path in schema-registry, and any proxy",
+        429 | 502..=504 => return RequestError::Unavailable(format!("HTTP status {status}")),
+        _ => "",
+    };
+    RequestError::UnexpectedResponse(format!("the schema registry responded with HTTP status {status}{advice}"))
 }
 
 fn transport_error(error: reqwest::Error) -> RequestError {

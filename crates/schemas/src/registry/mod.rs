@@ -11,7 +11,7 @@ mod subjects;
 mod tests;
 
 use crate::formats;
-use crate::schema::{DecodeError, SchemaLookup, SchemaRegistry, SubjectFilter};
+use crate::schema::{DecodeError, SchemaLookup, SchemaName, SchemaRegistry, SubjectFilter};
 use cache::{CacheEntry, FAILURE_LIFETIME, SchemaCache};
 use download::download_schema;
 pub use http::{BadRegistrySettings, RegistrySettings};
@@ -42,12 +42,13 @@ impl HttpRegistry {
         Ok(HttpRegistry { client, runtime: tokio::runtime::Handle::current(), cache: Mutex::default() })
     }
 
-    fn download(&self, request: SchemaRequest) -> RegisteredSchema {
+    fn download(&self, request: &SchemaRequest) -> RegisteredSchema {
         let (sender, receiver) = mpsc::channel();
         let client = self.client.clone();
+        let wanted = request.clone();
         drop(self.runtime.spawn(async move {
             let mut subjects = SchemaSubjects::new();
-            let downloaded = clock::timeout(DOWNLOAD_TIMEOUT, download_schema(&client, request, &mut subjects)).await;
+            let downloaded = clock::timeout(DOWNLOAD_TIMEOUT, download_schema(&client, wanted, &mut subjects)).await;
             // The receiver waits until this task ends.
             let _ = sender.send((downloaded.ok(), subjects));
         }));
@@ -56,10 +57,12 @@ impl HttpRegistry {
             Err(RequestError::Unavailable(format!("it did not send the references within {DOWNLOAD_TIMEOUT:?}")))
         });
 
-        let id = request.id;
+        let id = request.name.id;
         let lookup = match downloaded.map(formats::parse) {
             Ok(parsed) => parsed.map_err(|error| DecodeError::new(format!("schema {id} is invalid: {error}"))),
-            Err(error @ RequestError::NotFound) => Err(DecodeError::new(format!("cannot get schema {id}: {error}"))),
+            Err(error @ (RequestError::NotFound | RequestError::Unusable(_))) => {
+                Err(DecodeError::new(format!("cannot get schema {id}: {error}")))
+            }
             // An id keeps its schema, so an old copy is better than none.
             Err(error) => match self.cache.lock().expired(request) {
                 Some(old_copy) => return old_copy,
@@ -71,18 +74,18 @@ impl HttpRegistry {
 }
 
 impl SchemaRegistry for HttpRegistry {
-    fn cached(&self, id: u32, filter: Option<&SubjectFilter>) -> Option<SchemaLookup> {
+    fn cached(&self, name: &SchemaName, filter: Option<&SubjectFilter>) -> Option<SchemaLookup> {
         let now = clock::now();
-        let request = SchemaRequest { id, with_subjects: filter.is_some() };
-        let CacheEntry { schema, inserted_at, .. } = self.cache.lock().current(request, now)?;
-        Some(schema.lookup_for(id, filter)).filter(|lookup| lookup.is_ok() || now < inserted_at + FAILURE_LIFETIME)
+        let request = SchemaRequest { name: name.clone(), with_subjects: filter.is_some() };
+        let CacheEntry { schema, inserted_at, .. } = self.cache.lock().current(&request, now)?;
+        Some(schema.lookup_for(name.id, filter)).filter(|lookup| lookup.is_ok() || now < inserted_at + FAILURE_LIFETIME)
     }
 
-    fn fetch(&self, id: u32, filter: Option<&SubjectFilter>) -> SchemaLookup {
-        let request = SchemaRequest { id, with_subjects: filter.is_some() };
-        let schema = self.download(request);
+    fn fetch(&self, name: &SchemaName, filter: Option<&SubjectFilter>) -> SchemaLookup {
+        let request = SchemaRequest { name: name.clone(), with_subjects: filter.is_some() };
+        let schema = self.download(&request);
         self.cache.lock().insert(request, schema.clone(), clock::now());
-        schema.lookup_for(id, filter)
+        schema.lookup_for(name.id, filter)
     }
 }
 

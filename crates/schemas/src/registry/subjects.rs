@@ -1,13 +1,13 @@
 //! [`SchemaSubjects`]: the subjects under which a schema is registered. They decide who may see it.
 
-use crate::schema::{DecodeError, SchemaLookup, SubjectFilter};
+use crate::schema::{DecodeError, SchemaLookup, SchemaName, SubjectFilter};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// What a node asks its registry for. Only a caller with a [`SubjectFilter`] needs the subjects.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SchemaRequest {
-    pub id: u32,
+    pub name: SchemaName,
     pub with_subjects: bool,
 }
 

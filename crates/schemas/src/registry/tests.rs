@@ -39,12 +39,20 @@ impl FakeRegistry {
 
     async fn fetch(&self, id: u32) -> SchemaLookup {
         let client = self.client.clone();
-        blocking(move || client.fetch(id, None)).await
+        blocking(move || client.fetch(&name(id), None)).await
+    }
+
+    fn paths(&self) -> Vec<String> {
+        self.requests.lock().iter().filter_map(|head| head.split(' ').nth(1)).map(str::to_owned).collect()
     }
 
     async fn error(&self, id: u32) -> String {
         self.fetch(id).await.err().expect("the lookup fails").to_string()
     }
+}
+
+fn name(id: u32) -> SchemaName {
+    SchemaName { id, subject: "orders-value".to_owned() }
 }
 
 fn response(status: &str, body: impl fmt::Display) -> Option<String> {
@@ -59,32 +67,34 @@ fn referring_to(subject: &str, version: usize) -> Option<String> {
 #[tokio::test]
 async fn a_schema_is_cached_and_its_references_stay_below_the_configured_url() {
     let registry = FakeRegistry::start(|_| referring_to("../../x?y#//evil", 1));
-    assert!(registry.client.cached(7, None).is_none());
+    assert!(registry.client.cached(&name(7), None).is_none());
     assert_eq!(registry.fetch(7).await.unwrap().source().references.len(), 1);
-    assert!(registry.client.cached(7, None).is_some_and(|lookup| lookup.is_ok()));
+    assert!(registry.client.cached(&name(7), None).is_some_and(|lookup| lookup.is_ok()));
 
+    let reference = "/api/subjects/..%2F..%2Fx%3Fy%23%2F%2Fevil/versions/1?deleted=true";
+    assert_eq!(registry.paths(), ["/api/schemas/ids/7?subject=orders-value", reference]);
     let requests = registry.requests.lock();
-    let paths: Vec<_> = requests.iter().filter_map(|head| head.split(' ').nth(1)).collect();
-    assert_eq!(paths, ["/api/schemas/ids/7", "/api/subjects/..%2F..%2Fx%3Fy%23%2F%2Fevil/versions/1"]);
     assert!(requests[0].contains("authorization: Basic cmVhZGVyOnMzY3JldA=="), "{}", requests[0]);
 }
 
 #[tokio::test]
 async fn a_recent_denial_comes_from_the_cache_and_an_older_one_is_checked_again() {
     let registry = FakeRegistry::start(|path| match path {
-        "/api/schemas/ids/7/versions?deleted=true" => response("200 OK", json!([{ "subject": "a", "version": 1 }])),
+        "/api/schemas/ids/7/versions?subject=orders-value&deleted=true" => {
+            response("200 OK", json!([{ "subject": "a", "version": 1 }]))
+        }
         _ => response("200 OK", json!({ "schema": "\"int\"" })),
     });
     let client = registry.client.clone();
-    assert!(blocking(move || client.fetch(7, Some(&|_| false))).await.is_err_and(|error| error.is_denied()));
+    assert!(blocking(move || client.fetch(&name(7), Some(&|_| false))).await.is_err_and(|error| error.is_denied()));
 
-    let request = SchemaRequest { id: 7, with_subjects: true };
-    let schema = registry.client.cache.lock().expired(request).unwrap();
-    let is_shown = |passes| registry.client.cached(7, Some(&move |_| passes)).map(|lookup| lookup.is_ok());
+    let request = SchemaRequest { name: name(7), with_subjects: true };
+    let schema = registry.client.cache.lock().expired(&request).unwrap();
+    let is_shown = |passes| registry.client.cached(&name(7), Some(&move |_| passes)).map(|lookup| lookup.is_ok());
     for (inserted_at, denied) in
         [(clock::now() + DOWNLOAD_TIMEOUT, Some(false)), (clock::now() - FAILURE_LIFETIME, None)]
     {
-        registry.client.cache.lock().insert(request, schema.clone(), inserted_at);
+        registry.client.cache.lock().insert(request.clone(), schema.clone(), inserted_at);
         assert_eq!([true, false].map(is_shown), [Some(true), denied]);
     }
 }
@@ -105,8 +115,11 @@ async fn a_decoder_stops_asking_a_slow_registry() {
         std::thread::sleep(Duration::from_secs(1));
         response("200 OK", json!({ "schema": "\"int\"" }))
     });
-    let mut decoder =
-        crate::Decoder::new(Some(crate::RegistryView { registry: registry.client.clone(), filter: None }));
+    let mut decoder = crate::Decoder::new(Some(crate::RegistryView {
+        registry: registry.client.clone(),
+        topic: "t".into(),
+        filter: None,
+    }));
     let found = blocking(move || (1..=30).filter(|id| decoder.schema(crate::RecordPart::Value, *id).is_ok()).count());
     assert!(found.await <= 3 && registry.requests.lock().len() <= 3);
 }
@@ -116,7 +129,7 @@ async fn redirects_are_not_followed_and_errors_quote_no_response() {
     for (status, expected) in [
         ("302 Found\r\nlocation: /elsewhere", "redirects are not followed"),
         ("401 Unauthorized", "check schema-registry-credentials-file"),
-        ("404 Not Found", "does not have it"),
+        ("404 Not Found", "check the path"),
         ("200 OK", "not a schema"),
     ] {
         let registry = FakeRegistry::start(move |_| response(status, "\"s3cret\""));
@@ -127,11 +140,40 @@ async fn redirects_are_not_followed_and_errors_quote_no_response() {
 }
 
 #[tokio::test]
+async fn an_id_and_its_references_belong_to_the_context_of_the_subject() {
+    let registry = FakeRegistry::start(|path| {
+        let references = [json!({ "name": "other", "subject": "customer", "version": 1 })];
+        let order = json!({ "subject": ":.eu:orders-value", "schema": "\"int\"", "references": references });
+        response("200 OK", if path.contains("/ids/") { order } else { json!({ "schema": "\"int\"" }) })
+    });
+    assert!(registry.fetch(7).await.is_ok());
+    assert_eq!(registry.paths()[1], "/api/subjects/:.eu:customer/versions/1?deleted=true");
+    assert!(registry.client.cached(&SchemaName { id: 7, subject: "people-value".to_owned() }, None).is_none());
+}
+
+#[tokio::test]
+async fn an_error_lasts_only_if_it_says_something_about_the_schema() {
+    for (status, body, is_transient) in [
+        ("404 Not Found", json!({ "error_code": 40403 }).to_string(), false),
+        ("200 OK", " ".repeat(1 << 20), false),
+        ("404 Not Found", "404 page not found".to_owned(), true),
+        ("404 Not Found", json!({ "error_code": 404 }).to_string(), true),
+        ("401 Unauthorized", String::new(), true),
+        ("200 OK", "<html>".to_owned(), true),
+    ] {
+        let error = FakeRegistry::start(move |_| response(status, &body)).fetch(1).await.err().unwrap();
+        assert_eq!(error.is_transient(), is_transient, "{error}");
+    }
+}
+
+#[tokio::test]
 async fn the_size_and_the_references_of_a_schema_are_bounded() {
     let large = FakeRegistry::start(|_| response("200 OK", " ".repeat(1 << 20)));
     assert!(large.error(1).await.contains("more than 524288 bytes"));
 
-    let endless = FakeRegistry::start(|path| referring_to("s", path.rsplit('/').next()?.parse::<usize>().ok()? + 1));
+    let endless = FakeRegistry::start(|path| {
+        referring_to("s", path.rsplit('/').next()?.split('?').next()?.parse::<usize>().ok()? + 1)
+    });
     assert!(endless.error(1).await.contains("more than 100 references"));
 }
 

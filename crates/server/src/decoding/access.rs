@@ -3,6 +3,7 @@
 //! A producer can name any schema id in a record, so the permission to read the record is not enough. The schema must
 //! also have a subject that names a topic that the caller may read, or no topic at all.
 
+use crate::open::name_or_default;
 use crate::service::Service;
 use seedlog_api::check_topic_name;
 use seedlog_auth::{EVERY_TOPIC, Permission};
@@ -10,14 +11,14 @@ use seedlog_schemas::{RegistryView, SubjectFilter};
 use std::sync::Arc;
 
 impl Service {
-    /// The node's registry as the caller may see it, if the node has one.
-    pub(crate) fn registry_view(&self) -> Option<RegistryView> {
+    /// The node's registry as the caller may see it while it reads `topic`, if the node has one.
+    pub(crate) fn registry_view(&self, topic: &str) -> Option<RegistryView> {
         let registry = self.schema_registry()?;
         let filter = (!self.may(Permission::READ, EVERY_TOPIC)).then(|| {
             let service = self.clone();
             Arc::new(move |subject: &str| service.may_see_subject(subject)) as Arc<SubjectFilter>
         });
-        Some(RegistryView { registry, filter })
+        Some(RegistryView { registry, topic: name_or_default(topic).into(), filter })
     }
 
     fn may_see_subject(&self, subject: &str) -> bool {

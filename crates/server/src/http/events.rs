@@ -79,9 +79,9 @@ pub async fn tail(
     let waits = is_latest || (request.start() == Start::Offset && request.offset >= next);
     let start_event = (waits && last_id.is_none()).then(|| Event::default().id(id.to_string()));
 
+    let decoding_reader = wants_decoding.then(|| reader.clone());
     let responses = CallStream::new(consume_stream(reader, request).await?, call.take());
-    let decoding_service = wants_decoding.then_some(service);
-    let responses = responses.then(move |response| with_decoded(decoding_service.clone(), response));
+    let responses = responses.then(move |response| with_decoded(decoding_reader.clone(), response));
     let events = stream::iter(start_event).chain(responses.map(move |response| event(response, &mut id, as_text)));
     let events = events.map(Ok::<_, Infallible>);
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL));
@@ -95,14 +95,14 @@ struct TailResponse {
     decoded: Vec<DecodedRecord>,
 }
 
-/// Decodes the record of a response, if there is a `service`.
+/// Decodes the record of a response, if there is a `reader`.
 async fn with_decoded(
-    service: Option<Service>,
+    reader: Option<Reader>,
     response: Result<ConsumeResponse, ApiError>,
 ) -> Result<TailResponse, ApiError> {
     let consumed = response?;
-    let decoded = match service {
-        Some(service) => schemas::decode_first(&service, consumed.record.as_slice()).await,
+    let decoded = match reader {
+        Some(reader) => schemas::decode_first(&reader, consumed.record.as_slice()).await,
         None => Vec::new(),
     };
     Ok(TailResponse { consumed, decoded })

@@ -236,7 +236,7 @@ pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<
 
     let mut decoded = Vec::new();
     if wants_decoding {
-        decoded = schemas::decode_first(service, &records).await;
+        decoded = schemas::decode_first(&reader, &records).await;
         next_offset = records.get(decoded.len()).map_or(next_offset, |left_out| left_out.offset);
         records.truncate(decoded.len());
     }

@@ -35,20 +35,20 @@ pub struct DecodedOut {
 }
 
 impl From<DecodedData> for DecodedOut {
-    fn from(DecodedData { schema_id, format, json, error }: DecodedData) -> DecodedOut {
+    fn from(DecodedData { schema_id, format, json, error, .. }: DecodedData) -> DecodedOut {
         DecodedOut { schema_id, format, json, error }
     }
 }
 
 /// Decodes as many of `records` as fit into a response, and at least the first.
-pub async fn decode_first(service: &Service, records: &[Record]) -> Vec<DecodedRecord> {
+pub async fn decode_first(reader: &Reader, records: &[Record]) -> Vec<DecodedRecord> {
     let names_schema = |record: &Record| record.key.iter().chain([&record.value]).any(|it| schema_id(it).is_some());
     if !records.iter().any(names_schema) {
         return vec![DecodedRecord::default(); records.len()];
     }
 
     let records = records.to_vec();
-    with_decoder(service, move |decoder| {
+    with_decoder(reader, move |decoder| {
         let mut all = Vec::new();
         let mut bytes = 0;
         for record in &records {
@@ -81,7 +81,7 @@ pub async fn schema(service: &Service, topic: String, query: &Query) -> Result<R
         return Err(malformed(format!("the {part_name} at offset {} names no schema", record.offset)).into());
     };
 
-    let schema = with_decoder(service, move |decoder| decoder.schema(part, id)).await;
+    let schema = with_decoder(&reader, move |decoder| decoder.schema(part, id)).await;
     let schema = schema.map_err(|error| {
         let what = error.to_string();
         if error.is_denied() { ApiError::PermissionDenied { what } } else { ApiError::Malformed { what } }
@@ -94,11 +94,11 @@ pub async fn schema(service: &Service, topic: String, query: &Query) -> Result<R
 }
 
 async fn with_decoder<T: Send + 'static>(
-    service: &Service,
+    Reader { service, topic, .. }: &Reader,
     work: impl FnOnce(&mut Decoder) -> T + Send + 'static,
 ) -> T {
     let permit = service.acquire_search_permit().await;
-    let mut decoder = Decoder::new(service.registry_view());
+    let mut decoder = Decoder::new(service.registry_view(topic));
     blocking(move || {
         // The thread holds the permit even if the request is cancelled.
         let _permit = permit;

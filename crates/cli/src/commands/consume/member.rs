@@ -37,7 +37,7 @@ pub async fn run(
     let addr = &args.cluster.servers.format_addrs();
     let mut consumer = topic.consumer(group, options(args)?).await.map_err(|error| Failure::call(addr, error))?;
     let mut signals = Signals::install()?;
-    let decoder = args.decode.then(|| RecordDecoder::new(topic.clone(), addr.clone()));
+    let decoder = args.decode.then(|| RecordDecoder::new(topic.clone(), args));
     let copied = poll_and_print(args, &mut consumer, &mut signals, quota, layout, decoder).await;
     let closed = select! {
         closed = consumer.close() => closed.map_err(|error| Failure::call(addr, error).to_string()),

@@ -122,7 +122,7 @@ async fn print_decoded(
         stream::unfold(source.until(args.until), async |mut source| Some((source.next().await.transpose()?, source)));
     let mut groups = pin!(records.try_ready_chunks(DECODED_RECORDS_MAX));
 
-    let mut decoder = RecordDecoder::new(cluster, addr);
+    let mut decoder = RecordDecoder::new(cluster, args);
     let mut buffer = Vec::new();
     while !quota.is_exhausted()
         && let Some(group) = groups.next().await

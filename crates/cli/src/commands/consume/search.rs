@@ -44,10 +44,11 @@ struct TopicSearch {
 pub async fn run(args: &ConsumeArgs, topic: &Cluster, quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
     let mut search = TopicSearch::open(args, topic).await?;
     let may_have_missed = !args.decode && search.newest_record_names_schema().await;
+    let decoder = RecordDecoder::new(search.cluster.clone(), args);
     let mut signals = Signals::install()?;
     let ended = select! {
         () = signals.next() => Err(Failure::with_exit_code(INTERRUPTED, "interrupted before the end")),
-        ended = search.print(quota, layout) => ended,
+        ended = search.print(quota, layout, decoder) => ended,
     };
     // stderr may be the same closed pipe as stdout.
     if may_have_missed {
@@ -120,10 +121,14 @@ impl TopicSearch {
         self.cluster.search(request).await.is_ok_and(|step| step.records.iter().any(names_schema))
     }
 
-    async fn print(&mut self, mut quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
+    async fn print(
+        &mut self,
+        mut quota: PrintQuota,
+        layout: &RecordLayout,
+        mut decoder: RecordDecoder,
+    ) -> Result<(), Failure> {
         let mut bar = None;
         let mut buffer = Vec::new();
-        let mut decoder = RecordDecoder::new(self.cluster.clone(), self.addr.clone());
         while !self.request.ranges.is_empty() {
             if quota.is_exhausted() {
                 return Ok(());
@@ -151,9 +156,7 @@ impl TopicSearch {
             bar = None;
             let admitted = step.records.iter().take_while(|record| quota.admit(record)).count();
             self.found += admitted as u64;
-            for (record, decoded) in step.records[..admitted].iter_mut().zip(step.decoded) {
-                decoder.apply(record, decoded);
-            }
+            decoder.apply_all(&mut step.records[..admitted], step.decoded).await?;
             let reader = layout.print(&step.records[..admitted], &mut buffer).await?;
             if reader == StdoutState::Closed || admitted < step.records.len() {
                 return Ok(());

@@ -70,8 +70,8 @@ impl Schema for AvroSchema {
     fn write_json(&self, payload: &[u8], json: &mut Vec<u8>, bytes_max: usize) -> Result<(), DecodeError> {
         let mut out = JsonWriter::new(json, bytes_max);
         match self.types[self.root] {
-            // For the schema "bytes", Confluent's serializers write no length.
-            AvroType::Bytes(BytesFormat::Base64) => out.base64(payload),
+            // For this type, Confluent's serializers write no length, whatever the logical type is.
+            AvroType::Bytes(format) => format.write(payload, &mut out),
             _ => read::write_payload(&self.types, self.root, payload, out),
         }
     }

@@ -21,7 +21,7 @@ fn decode(schema: &str, payload: &[u8]) -> Result<String, String> {
 
 #[test]
 fn each_type_is_read() {
-    let cases: [(&str, &[u8], &str); 13] = [
+    let cases: [(&str, &[u8], &str); 14] = [
         (r#""null""#, b"", "null"),
         (r#""boolean""#, b"\x01", "true"),
         (r#""long""#, b"\x7f", "-64"),
@@ -29,6 +29,7 @@ fn each_type_is_read() {
         (r#""double""#, &f64::NAN.to_le_bytes(), r#""NaN""#),
         (r#"{"type":"string"}"#, b"\x06a\"b", r#""a\"b""#),
         (r#""bytes""#, b"hi", r#""aGk=""#),
+        (r#"{"type":"bytes","logicalType":"decimal","scale":2}"#, &513_i16.to_be_bytes(), "5.13"),
         (r#"["null","bytes"]"#, b"\x02\x04hi", r#""aGk=""#),
         (r#"{"type":"fixed","name":"F","size":2}"#, b"hi", r#""aGk=""#),
         (r#"{"type":"enum","name":"E","symbols":["A","B"]}"#, b"\x02", r#""B""#),

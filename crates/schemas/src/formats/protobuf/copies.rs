@@ -34,7 +34,8 @@ pub fn without_copies(text: &str) -> Result<String, DecodeError> {
             kept[start..end].fill(b' ');
             depth = depth + usize::from(head.ends_with(b"[")) - usize::from(head.ends_with(b"]"));
         } else if is_statement && head.ends_with(b"[") {
-            kept[end - 1] = b' ';
+            // Ends the statement, so that what follows the options cannot become a part of it.
+            kept[end - 1] = b';';
             depth = 1;
         }
 
@@ -50,6 +51,15 @@ pub fn without_copies(text: &str) -> Result<String, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn removing_options_does_not_join_their_neighbours() {
+        for text in
+            ["message M { extensions 10, 11 [] [a = 1]; }", "extend a.extensions [] .b { optional int32 c = 1; }"]
+        {
+            assert!(protox::file::File::from_source("a", &without_copies(text).unwrap()).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn the_options_of_ranges_are_removed_whatever_hides_them() {

@@ -1,14 +1,15 @@
 //! Turns the text of a Protobuf schema and of its references into descriptors. An import never opens a file or a URL:
 //! it is either a reference in the registry, or one of the standard files that are built in.
 
+use super::built_in::built_in_file;
 use super::copies::without_copies;
 use super::print::print_file;
 use crate::schema::{DecodeError, SchemaSource};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use prost_types::FileDescriptorProto;
-use protox::file::{File, FileResolver as _, GoogleFileResolver};
+use prost_types::{DescriptorProto, FileDescriptorProto, MessageOptions, UninterpretedOption};
+use protox::file::File;
 use std::collections::BTreeSet;
 
 /// The limit for a schema with its references. While it is parsed, two bytes can take hundreds.
@@ -21,15 +22,29 @@ pub fn parse_all(source: &mut SchemaSource) -> Result<Vec<FileDescriptorProto>, 
     if bytes > TEXT_BYTES_MAX {
         return Err(DecodeError::new(format!("it has {bytes} bytes, the limit for Protobuf is {TEXT_BYTES_MAX}")));
     }
-    let texts = source.references.iter_mut().map(|file| &mut file.text).chain([&mut source.text]);
-    let given: Vec<_> = texts.map(parse_and_print).collect::<Result<_, _>>()?;
-
-    let mut imports: BTreeSet<&str> = given.iter().flat_map(|file| &file.dependency).map(String::as_str).collect();
-    for reference in &source.references {
-        imports.remove(&*reference.name);
+    let mut files = Vec::new();
+    for reference in &mut source.references {
+        files.push(FileDescriptorProto { name: Some(reference.name.clone()), ..parse_and_print(&mut reference.text)? });
     }
-    let built_in: Vec<_> = imports.into_iter().filter_map(built_in_file).collect();
-    Ok(built_in.into_iter().chain(given).collect())
+    let own = parse_and_print(&mut source.text)?;
+
+    let mut imports: Vec<String> = files.iter().chain([&own]).flat_map(|file| file.dependency.clone()).collect();
+    let mut known: BTreeSet<String> = source.references.iter().map(|file| file.name.clone()).collect();
+    while let Some(name) = imports.pop() {
+        if known.insert(name.clone())
+            && let Some(file) = built_in_file(&name)
+        {
+            imports.extend_from_slice(&file.dependency);
+            files.insert(0, FileDescriptorProto { name: Some(name), ..file });
+        }
+    }
+
+    // A schema that consists of one public import stands for that file.
+    let is_wrapper = own.message_type.is_empty() && own.dependency.len() == 1 && own.public_dependency == [0];
+    let wrapped = files.iter().position(|file| is_wrapper && file.name() == own.dependency[0]);
+    let last = wrapped.map_or(own, |position| files.remove(position));
+    files.push(last);
+    Ok(files)
 }
 
 fn parse_and_print(text: &mut String) -> Result<FileDescriptorProto, DecodeError> {
@@ -41,23 +56,31 @@ fn parse_and_print(text: &mut String) -> Result<FileDescriptorProto, DecodeError
     Ok(file)
 }
 
-fn parse_text(text: &str) -> Result<FileDescriptorProto, DecodeError> {
+pub fn parse_text(text: &str) -> Result<FileDescriptorProto, DecodeError> {
     let file = File::from_source("schema.proto", &without_copies(text)?);
-    file.map(Into::into).map_err(|error| DecodeError::new(format!("{:.200}", error.to_string())))
+    let mut file: FileDescriptorProto =
+        file.map_err(|error| DecodeError::new(format!("{:.200}", error.to_string())))?.into();
+    arrange_map_entries(&mut file.message_type);
+    Ok(file)
 }
 
-/// Confluent's registry knows some files itself, so its serializers do not register them. Besides Protobuf's well-known
-/// types, these are the common ones. A field whose type is missing is shown as a number or in base64.
-fn built_in_file(name: &str) -> Option<FileDescriptorProto> {
-    let (package, message) = match name {
-        "confluent/type/decimal.proto" => ("confluent", "Decimal {bytes value=1; uint32 precision=2; int32 scale=3;}"),
-        "google/type/date.proto" => ("google", "Date {int32 year=1; int32 month=2; int32 day=3;}"),
-        "google/type/latlng.proto" => ("google", "LatLng {double latitude=1; double longitude=2;}"),
-        "google/type/money.proto" => ("google", "Money {string currency_code=1; int64 units=2; int32 nanos=3;}"),
-        "google/type/timeofday.proto" => {
-            ("google", "TimeOfDay {int32 hours=1; int32 minutes=2; int32 seconds=3; int32 nanos=4;}")
+/// Makes the messages of a text look like those of a descriptor, in which the message indexes count every nested type.
+///
+/// The parser adds an entry type for each `map<K, V>`, which Confluent does not count, so these move to the end. An entry
+/// type that the text spells out keeps its place, but the parser has not interpreted its option.
+fn arrange_map_entries(messages: &mut [DescriptorProto]) {
+    messages.sort_by_key(|message| message.options.as_ref().is_some_and(MessageOptions::map_entry));
+    for message in messages {
+        if let Some(options) = &mut message.options
+            && options.uninterpreted_option.iter().any(sets_map_entry)
+        {
+            options.map_entry = Some(true);
         }
-        _ => return GoogleFileResolver::new().open_file(name).ok().map(Into::into),
-    };
-    parse_text(&format!("syntax = \"proto3\"; package {package}.type; message {message}")).ok()
+        arrange_map_entries(&mut message.nested_type);
+    }
+}
+
+fn sets_map_entry(option: &UninterpretedOption) -> bool {
+    matches!(&option.name[..], [name] if name.name_part == "map_entry" && !name.is_extension)
+        && option.identifier_value() == "true"
 }

@@ -3,6 +3,7 @@
 //! The JSON follows Protobuf's own mapping, except that fields keep the names of the schema, 64-bit integers are
 //! numbers, and fields without presence appear with their default values. Unknown fields and extensions are left out.
 
+mod built_in;
 mod copies;
 mod files;
 mod print;
@@ -43,7 +44,7 @@ impl ProtobufSchema {
             candidates = &self.types.messages[*index].nested;
             chosen = Some(index);
         }
-        chosen.copied().ok_or_else(unknown)
+        chosen.copied().filter(|index| !self.types.messages[*index].is_map_entry).ok_or_else(unknown)
     }
 }
 

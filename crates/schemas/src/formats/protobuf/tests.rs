@@ -105,6 +105,28 @@ fn the_positions_before_the_message_select_its_type() {
 }
 
 #[test]
+fn a_map_entry_that_is_spelled_out_is_a_map_and_has_a_position() {
+    let text = "syntax = \"proto3\"; message Order { repeated .Order.LabelsEntry labels = 1; map<int32, int32> m = 2;
+        message LabelsEntry { option map_entry = true; string key = 1; string value = 2; }
+        message Paid { int32 paid = 1; } message Refunded { int32 refunded = 1; } }";
+    let as_text = schema(&[], text).unwrap();
+    let order = [&[0][..], &nested(1, [nested(1, "env"), nested(2, "prod")].concat())].concat();
+    assert_eq!(decode_payload(&as_text, &order).as_deref(), Ok(r#"{"labels":{"env":"prod"},"m":{}}"#));
+
+    let descriptor = base64::prelude::BASE64_STANDARD.encode(files::parse_text(text).unwrap().encode_to_vec());
+    for schema in [as_text, schema(&[], &descriptor).unwrap()] {
+        assert_eq!(decode_payload(&schema, b"\x04\x00\x02\x08\x2a").as_deref(), Ok(r#"{"paid":42}"#));
+    }
+}
+
+#[test]
+fn a_schema_with_only_a_public_import_stands_for_that_file() {
+    let wrapper = schema(&[], "syntax = \"proto3\"; import public \"google/type/interval.proto\";").unwrap();
+    let payload = [&[0][..], &nested(2, number(1, 60))].concat();
+    assert_eq!(decode_payload(&wrapper, &payload).as_deref(), Ok(r#"{"end_time":"1970-01-01T00:01:00Z"}"#));
+}
+
+#[test]
 fn an_import_is_a_reference_and_never_a_file() {
     let order = "syntax = \"proto3\"; package shop.orders; import \"Cargo.toml\"; message Order { Customer c = 1; }";
     let customer = "syntax = \"proto3\"; package shop; message Customer { int32 id = 1; }";

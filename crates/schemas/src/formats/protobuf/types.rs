@@ -32,7 +32,7 @@ pub struct MessageType {
     pub positions: BTreeMap<u64, usize>,
     /// The positions of the fields that the JSON has even if the record does not: lists, and those without presence.
     pub always_shown: Vec<usize>,
-    /// The messages that are declared inside this one, without the entries of maps.
+    /// The messages that are declared inside this one, in the order of the message indexes.
     pub nested: Vec<MessageIndex>,
     pub is_map_entry: bool,
     pub well_known: Option<WellKnown>,
@@ -173,9 +173,7 @@ impl<'a> Builder<'a> {
 
             self.types.messages[index].nested =
                 self.declare(&full_name, &descriptor.nested_type, &descriptor.enum_type)?;
-            if !is_map_entry {
-                indexes.push(index);
-            }
+            indexes.push(index);
         }
         Ok(indexes)
     }

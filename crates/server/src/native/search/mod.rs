@@ -53,7 +53,7 @@ impl Service {
             given => given.min(READ_RECORDS_MAX),
         };
         let step = Arc::new(SearchStep {
-            filter: Filter::new(&request, self.registry_view())?,
+            filter: Filter::new(&request, self.registry_view(&request.topic))?,
             limits: MatchLimits { records_max, bytes_max: PENDING_MATCH_BYTES / ranges.len().max(2) },
             first_read_bytes: PENDING_MATCH_BYTES / ranges.len().max(16),
             _permit: permit,
@@ -117,7 +117,11 @@ async fn merge(cursors: &mut [SearchCursor], records_max: usize, charge: &mut Ch
             response_bytes += found.memory();
             records.push(found);
         } else if !is_over {
-            cursor.read().await?;
+            match cursor.read().await {
+                // The caller gets the matches before the failure, and the error in its next step.
+                Err(_) if !records.is_empty() => break,
+                read => read?,
+            }
             read_bytes += cursor.last_read_bytes();
             match_bytes += cursor.match_bytes();
             charge.set(match_bytes);
