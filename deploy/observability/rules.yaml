@@ -6,15 +6,20 @@ groups:
   - name: seedlog
     rules:
       - alert: SeedlogUnavailable
-        # A node that does not respond has no `seedlog_ready`, and counts as not ready.
-        expr: max by (job) (seedlog_ready or up{job=~"seedlog.*"} * 0) == 0
+        # A node that does not respond has no `seedlog_ready`, and counts as not ready. A pod without an address does
+        # not even have `up`, so the rule remembers the targets of the last day.
+        expr: max by (job) (seedlog_ready or last_over_time(up{job=~"seedlog.*"}[1d]) * 0) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: No node of the cluster {{ $labels.job }} is ready, so it accepts no records
           runbook_url: docs/guides/runbook.md#seedlogunavailable
       - alert: SeedlogNodeDown
-        expr: up{job=~"seedlog.*"} == 0
+        # Only the leader can report a node that is no target, such as a pending pod.
+        expr: >-
+          up{job=~"seedlog.*"} == 0
+          or label_replace(max by (job, peer) (seedlog_peer_reachable) == 0, "instance", "$1", "peer", "(.*)")
+          unless on (job) up == 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -197,3 +202,9 @@ groups:
         annotations:
           summary: The scheduled backups of the cluster {{ $labels.job }} are failing, or have stopped
           runbook_url: docs/guides/runbook.md#seedlogbackuptooold
+      - alert: SeedlogBackupGap
+        expr: (max by (job) (max_over_time(seedlog_backup_gap_timestamp_seconds[1d])) > 0) > time() - 86400
+        labels: { severity: warning }
+        annotations:
+          summary: A backup of the cluster {{ $labels.job }} has missed records within the last day
+          runbook_url: docs/guides/runbook.md#seedlogbackupgap

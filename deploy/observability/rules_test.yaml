@@ -57,6 +57,23 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogNodeDown", instance="a"}' }
 
+  - name: a pod is pending, and later all are
+    interval: 1m
+    input_series:
+      - { series: 'up{job="seedlog", instance="a"}', values: 1x5 stale }
+      - { series: 'up{job="seedlog", instance="b"}', values: 1x20 stale }
+      - { series: 'seedlog_ready{job="seedlog", instance="b"}', values: 1x20 stale }
+      - { series: 'seedlog_peer_reachable{job="seedlog", instance="b", peer="seedlog-0"}', values: 1x5 0x14 stale }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogNodeDown", instance="seedlog-0"}' }
+      - expr: *firing
+        eval_time: 2h
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogUnavailable"}' }
+
   - name: two nodes of three are down
     interval: 1m
     input_series:
@@ -93,6 +110,7 @@ tests:
         eval_time: 15m
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogFollowerBehind", instance="a"}' }
+          - { value: 1, labels: '{alertname="SeedlogNodeDown", instance="c"}' }
 
   - name: a clock is ten seconds slow
     interval: 1m
@@ -345,3 +363,15 @@ tests:
         eval_time: 170m
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogBackupTooOld"}' }
+
+  - name: one backup has a gap, and the node restarts
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_backup_gap_timestamp_seconds{job="seedlog", instance="a"}', values: 0x9 600x10 0x1500 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 5m }
+      - expr: *firing
+        eval_time: 23h
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogBackupGap"}' }
+      - { expr: *firing, eval_time: 25h }

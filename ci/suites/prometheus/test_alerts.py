@@ -24,6 +24,7 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     stall_group(cluster, prometheus)
     cluster.seedlog("backup", "create", cluster.directory / "backup", "--alert-after=5s")
     prometheus.wait_for_alert("SeedlogBackupTooOld", "seedlog")
+    miss_records(cluster, prometheus)
     fill_partitions(cluster, prometheus)
     overload_compaction(cluster, prometheus)
     leave_transaction_open(cluster, prometheus)
@@ -45,6 +46,18 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
 
     # Only a bug makes a task panic.
     assert prometheus.fired == {rule["name"] for rule in prometheus.rules()} - {"SeedlogTaskPanicked"}
+
+
+def miss_records(cluster, prometheus) -> None:
+    def is_reported() -> bool:
+        cluster.seedlog("bench", "-t", "default", "--yes", "--count=5000", "--size=1000", "--warm-up=0")
+        cluster.seedlog("topic", "empty", "default", "--yes")
+        return (
+            b"lacks" in cluster.try_seedlog("backup", "create", cluster.directory / "backup", "--alert-after=5s").stderr
+        )
+
+    until("a backup misses records", is_reported)
+    prometheus.wait_for_alert("SeedlogBackupGap", "seedlog")
 
 
 def fill_partitions(cluster, prometheus) -> None:

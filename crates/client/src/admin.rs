@@ -52,7 +52,16 @@ impl Client {
     /// If the caller may not take backups, or if the node has version 0.1. It is safe to retry the call.
     pub async fn report_backup(&self, has_succeeded: bool, age_ms_max: u64) -> Result<(), Error> {
         let call = |request| async { self.admin.clone().report_backup(request).await };
-        self.unary(ReportBackupRequest { has_succeeded, age_ms_max }, call).await.map(drop)
+        self.unary(ReportBackupRequest { has_succeeded, age_ms_max, has_gap: false }, call).await.map(drop)
+    }
+
+    /// Tells the node that a scheduled backup has missed records. A node before version 0.3 takes it for a failure.
+    ///
+    /// # Errors
+    /// As [`Client::report_backup`].
+    pub async fn report_backup_gap(&self) -> Result<(), Error> {
+        let call = |request| async { self.admin.clone().report_backup(request).await };
+        self.unary(ReportBackupRequest { has_gap: true, ..ReportBackupRequest::default() }, call).await.map(drop)
     }
 
     /// Removes the node with this id from the cluster. [`Client::servers`] lists the ids.

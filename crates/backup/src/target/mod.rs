@@ -6,6 +6,8 @@
 #[cfg(feature = "bucket")]
 mod bucket;
 mod directory;
+#[cfg(feature = "bucket")]
+mod s3;
 
 use crate::error::Error;
 use bytes::Bytes;
@@ -22,7 +24,7 @@ pub const MANIFEST: &str = "manifest";
 pub enum Target {
     Directory(Directory),
     #[cfg(feature = "bucket")]
-    Bucket(bucket::Bucket),
+    Bucket(Box<bucket::Bucket>),
 }
 
 impl Target {
@@ -36,7 +38,7 @@ impl Target {
     /// If the URL or a variable of the environment is not valid.
     #[cfg(feature = "bucket")]
     pub fn bucket(url: &str) -> Result<Target, Error> {
-        bucket::Bucket::new(url).map(Target::Bucket)
+        Ok(Target::Bucket(bucket::Bucket::new(url)?.into()))
     }
 
     /// The full name of a file, for messages.
@@ -58,7 +60,7 @@ impl Target {
         match self {
             Target::Directory(directory) => directory.read(file).await,
             #[cfg(feature = "bucket")]
-            Target::Bucket(bucket) => Ok(bucket.read(file).await?.map(|(bytes, _)| bytes)),
+            Target::Bucket(bucket) => Ok(bucket.read(file).await?.map(|stored| stored.bytes)),
         }
     }
 

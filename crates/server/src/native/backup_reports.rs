@@ -1,5 +1,5 @@
 //! `log.v1.AdminService.ReportBackup`. Only the client knows whether a backup has reached its target, so it tells the
-//! node, whose metrics then feed the alert `SeedlogBackupTooOld`. Prometheus remembers them across restarts.
+//! node, whose metrics then feed the alerts on backups. Prometheus remembers them across restarts.
 
 use crate::service::Service;
 use seedlog_api::ApiError;
@@ -16,6 +16,7 @@ pub(crate) struct BackupReports {
     /// When the next backup must have succeeded. Unlike a permitted age, this stays correct on a node that no longer
     /// gets the reports.
     pub due_at_ms: AtomicU64,
+    pub gap_at_ms: AtomicU64,
 }
 
 impl Service {
@@ -25,6 +26,9 @@ impl Service {
         self.open_cluster_for(Permission::BACKUP)?;
         let reports = self.backup_reports();
         let now_ms = clock::wall_ms();
+        if request.has_gap {
+            reports.gap_at_ms.store(now_ms, Relaxed);
+        }
         if request.has_succeeded {
             reports.succeeded_at_ms.store(now_ms, Relaxed);
             reports.due_at_ms.store(now_ms.saturating_add(request.age_ms_max), Relaxed);

@@ -21,7 +21,6 @@ use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
 use std::path::Path;
-use std::process::ExitCode;
 use std::sync::Arc;
 
 #[derive(Debug, Args)]
@@ -42,7 +41,7 @@ pub struct BackupArgs {
     pub target: String,
 
     /// For scheduled backups: report the result to the node, so that the alert SeedlogBackupTooOld fires if none has
-    /// succeeded without a gap for this long, such as 1h
+    /// succeeded for this long, such as 1h, and SeedlogBackupGap if one has missed records
     #[arg(long, value_name = "TIME")]
     pub alert_after: Option<Age>,
 
@@ -58,7 +57,7 @@ struct Locations {
 
 /// A backup that has reached its target.
 struct CreatedBackup {
-    exit_code: ExitCode,
+    exit: Exit,
     has_gap: bool,
 }
 
@@ -66,18 +65,21 @@ pub async fn run(args: BackupArgs, format: Output) -> Exit {
     let locations = Locations::at(&args.target, clock::wall_ms());
     let Some(Age(age_ms_max)) = args.alert_after else {
         let target = open_target(&locations.current)?;
-        return Ok(create(target, &locations, &connect::node(&args.connection).await?, format).await?.exit_code);
+        return create(target, &locations, &connect::node(&args.connection).await?, format).await?.exit;
     };
 
     // The node also learns of a target that cannot be opened.
     let node = connect::node(&args.connection).await?;
     let created = async { create(open_target(&locations.current)?, &locations, &node, format).await }.await;
-    let has_succeeded = created.as_ref().is_ok_and(|created| !created.has_gap);
-    if let Err(error) = node.client.report_backup(has_succeeded, age_ms_max).await {
+    let reported = match &created {
+        Ok(CreatedBackup { has_gap: true, .. }) => node.client.report_backup_gap().await,
+        _ => node.client.report_backup(matches!(created, Ok(CreatedBackup { exit: Ok(_), .. })), age_ms_max).await,
+    };
+    if let Err(error) = reported {
         tracing::warn!("cannot report the result to {}, so its metrics lack it: {error}", node.addr);
     }
-    // A gap does not change the exit code. A scheduler would run the command again, which would then report a success.
-    Ok(created?.exit_code)
+    // A gap does not change the exit code, because running the command again cannot close it.
+    created?.exit
 }
 
 impl Locations {
@@ -129,12 +131,17 @@ async fn create(
         is_first,
     } = taken;
     if is_first && is_confirmed && locations.previous != locations.current {
-        let between = missed_between(&mut parse_target(&locations.previous)?, &mut target).await;
-        let (records, ranges) = between.map_err(|error| {
-            Failure::new(format!("the backup is written, but may have a gap after that of the last month: {error}"))
-        })?;
-        missed_records += records;
-        missed.extend(ranges);
+        match missed_between(&mut parse_target(&locations.previous)?, &mut target).await {
+            Ok((records, ranges)) => {
+                missed_records += records;
+                missed.extend(ranges);
+            }
+            // The next run does not compare the months again.
+            Err(error) => {
+                let what = format!("the backup is written, but may have a gap after that of the last month: {error}");
+                return Ok(CreatedBackup { exit: Err(Failure::new(what)), has_gap: true });
+            }
+        }
     }
     if missed_records > 0 {
         report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
@@ -155,13 +162,12 @@ async fn create(
     });
 
     let text = format!("new records in the backup: {new_records}; topics: {}\n", topics.len());
-    let exit_code = output::change(format, &as_json, &text)?;
+    let mut exit = output::change(format, &as_json, &text);
     if !is_confirmed {
-        return Err(Failure::new(format!(
-            "{addr} has no leader, so the backup may lack acknowledged records; try another node"
-        )));
+        let what = format!("{addr} has no leader, so the backup may lack acknowledged records; try another node");
+        exit = exit.and(Err(Failure::new(what)));
     }
-    Ok(CreatedBackup { exit_code, has_gap: missed_records > 0 })
+    Ok(CreatedBackup { exit, has_gap: missed_records > 0 })
 }
 
 fn is_bucket(target: &str) -> bool {

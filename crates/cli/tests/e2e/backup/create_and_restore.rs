@@ -2,6 +2,7 @@
 
 use crate::fixtures::backup::{Scratch, backup, chunks, refused, start, verify};
 use crate::fixtures::cluster::Cluster;
+use crate::fixtures::metrics::Metrics;
 use crate::fixtures::node::{Node, SOON, must, run, seedlog, text};
 use crate::fixtures::ports::free_ports;
 use crate::fixtures::process::signal;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 /// Where the topic `default` ends in a backup without other topics.
@@ -329,44 +330,6 @@ fn a_target_takes_one_backup_at_a_time_and_one_cluster() {
     assert!(!Path::new(&scratch.path("never")).exists());
 }
 
-/// The variables AWS_.. name a node with the empty bucket `backups`.
-#[test]
-#[ignore = "needs a node for buckets: ci/steps/bucket runs it"]
-fn a_bucket_is_a_target_as_a_directory_is() {
-    let node = Node::start_with(&[]);
-    let other = Node::start_with(&[]);
-    let scratch = Scratch::new();
-    let target = "s3://backups/a/folder";
-    assert!(refused(&["backup", "verify", target]).contains("s3://backups/a/folder has no backup"));
-    must(&["produce", "--addr", &node.rpc], b"a\nb\n");
-    assert_eq!(backup(target, &node.rpc)["new_records"], 2);
-    must(&["produce", "--addr", &node.rpc], b"c\n");
-    // Of two backups at the same time, one may be refused.
-    let both = [0, 1].map(|_| {
-        let mut command = seedlog(&["backup", "create", target, "--addr", &node.rpc]);
-        command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
-    });
-    let both = both.map(|child| child.wait_with_output().unwrap());
-    assert!(both.iter().any(|one| one.status.success()), "{both:?}");
-    for one in both.iter().filter(|one| !one.status.success()) {
-        assert!(text(&one.stderr).contains("another backup"), "{}", text(&one.stderr));
-    }
-    assert_eq!(ranges(target), json!([{ "first_offset": 0, "next_offset": 3 }]));
-    assert!(refused(&["backup", "create", target, "--addr", &other.rpc]).contains("use another target"));
-
-    let data_dir = scratch.path("data");
-    must(&["backup", "restore", target, &data_dir], b"");
-    assert_eq!(records(&start(&data_dir).rpc), records(&node.rpc));
-
-    let manifest = format!("{}/backups/a/folder/manifest", std::env::var("AWS_ENDPOINT").unwrap());
-    let signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "test:test"];
-    let put =
-        Command::new("curl").args(signed).args(["-sSf", "-X", "PUT", "-d", "damage", &manifest]).status().unwrap();
-    assert!(put.success());
-    let damaged = refused(&["backup", "verify", target]);
-    assert!(damaged.contains("s3://backups/a/folder/manifest is damaged"), "{damaged}");
-}
-
 #[test]
 fn other_nodes_join_the_restored_one() {
     let node = Node::start_with(&[]);
@@ -465,10 +428,7 @@ fn only_a_scheduled_backup_shows_in_the_metrics_and_each_month_has_its_own() {
 fn a_backup_with_a_gap_is_no_success_also_if_it_is_the_first_of_a_month() {
     let scratch = Scratch::new();
     let node = Node::start_with(&["--segment-bytes-max=4KiB"]);
-    let succeeded_at = || {
-        let page = node.curl("GET", "/metrics", "").body;
-        page.lines().find(|line| line.starts_with("seedlog_backup_success_timestamp_seconds")).unwrap().to_owned()
-    };
+    let metric = |name: &str| Metrics::of(&node.http).unwrap().get(&format!("backup_{name}_timestamp_seconds"));
     let missed_records = || {
         let create = ["backup", "create", &scratch.path("{month}"), "--alert-after=1h", "--output=json"];
         let output = must(&[&create[..], &["--addr", &node.rpc]].concat(), b"");
@@ -480,14 +440,15 @@ fn a_backup_with_a_gap_is_no_success_also_if_it_is_the_first_of_a_month() {
         }
         must(&["topic", "empty", "default", "--yes", "--addr", &node.rpc], b"");
     };
-    let never = succeeded_at();
 
     let last_month = jiff::tz::TimeZone::UTC.to_datetime(jiff::Timestamp::now()).date().first_of_month().yesterday();
     backup(&scratch.path(&last_month.unwrap().strftime("%Y-%m").to_string()), &node.rpc);
     for _ in 0..2 {
+        let last_gap_at = metric("gap");
         write_and_delete();
-        assert_eq!((missed_records(), succeeded_at()), (3, never.clone()));
+        assert_eq!((missed_records(), metric("success")), (3, 0.0));
+        assert!(metric("gap") > last_gap_at);
     }
     assert_eq!(missed_records(), 0);
-    assert_ne!(succeeded_at(), never);
+    assert!(metric("success") > 0.0);
 }

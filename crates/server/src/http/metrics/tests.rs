@@ -44,9 +44,10 @@ const FROM_THE_START_ON: [(&str, &str); 27] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 70] = [
+const WITH_A_LOG: [(&str, &str); 71] = [
     ("seedlog_backup_success_timestamp_seconds", "gauge"),
     ("seedlog_backup_due_timestamp_seconds", "gauge"),
+    ("seedlog_backup_gap_timestamp_seconds", "gauge"),
     ("seedlog_node", "info"),
     ("seedlog_is_leader", "gauge"),
     ("seedlog_term", "gauge"),
