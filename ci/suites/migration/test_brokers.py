@@ -36,7 +36,12 @@ def test_the_check_prints_the_settings_that_match_the_brokers(kafka, tmp_path):
         [report] = [line for line in mirror.try_run("--check", "--output=json").stdout.splitlines() if line[0] == "{"]
 
     settings, [command] = json.loads(report)["node_settings"], json.loads(report)["setting_commands"]
-    assert settings == ['group-retention = "60d"', "auto-create-topics = false", "kafka-partitions = 6"]
+    assert settings == [
+        'group-retention = "60d"',
+        'transaction-timeout-max = "15m"',
+        "auto-create-topics = false",
+        "kafka-partitions = 6",
+    ]
     assert command.startswith("seedlog topic defaults --max-age 3d")
     assert all(line in text for line in [*settings, command])
 

@@ -5,13 +5,17 @@ use seedlog_client::kafka::Connection;
 use seedlog_client::mirror::{BATCH_BYTES_MAX, MirrorError};
 use seedlog_client::{Dialer, Login};
 use seedlog_kafka::{Api, ErrorCode, Request};
-use seedlog_runtime::{Mutex, clock};
+use seedlog_runtime::Mutex;
+use seedlog_runtime::clock::{self, Instant};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fmt, io};
 
 /// Leaves room for a large response, and for a broker that delays it because of a quota.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// After a timeout, calls to that broker fail at once for this long, so that the work with the others continues.
+const PROBE_INTERVAL: Duration = Duration::from_secs(15);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How to connect to a Kafka cluster.
 #[derive(Debug, Clone, Default)]
@@ -30,11 +34,13 @@ pub(crate) struct Brokers {
     idle_connections: Mutex<BTreeMap<String, Vec<Connection>>>,
     /// The mechanism with which a login has succeeded.
     mechanism: Mutex<Option<SaslMechanism>>,
+    /// When each broker that does not respond was last tried, by address.
+    silent: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl Brokers {
     pub fn new(options: KafkaOptions) -> Brokers {
-        Brokers { options, idle_connections: Mutex::default(), mechanism: Mutex::default() }
+        Brokers { options, idle_connections: Mutex::default(), mechanism: Mutex::default(), silent: Mutex::default() }
     }
 
     /// The request must be safe to repeat.
@@ -53,18 +59,56 @@ impl Brokers {
             self.put_idle(address, connection);
             Ok(response)
         };
-        with_timeout(address, calling).await
+        self.with_timeout(address, calling).await
     }
 
     /// The version of `api` in requests to this broker. `None` if it is too old for the API.
     pub async fn version(&self, address: &str, api: Api) -> Result<Option<i16>, MirrorError> {
         let connection = match self.take_idle(address) {
             Some(connection) => connection,
-            None => with_timeout(address, self.open(address)).await?,
+            None => self.with_timeout(address, self.open(address)).await?,
         };
         let version = connection.version(api).ok();
         self.put_idle(address, connection);
         Ok(version)
+    }
+
+    async fn with_timeout<T>(
+        &self,
+        address: &str,
+        call: impl Future<Output = Result<T, MirrorError>>,
+    ) -> Result<T, MirrorError> {
+        if self.may_respond(address).await
+            && let Ok(result) = clock::timeout(CALL_TIMEOUT, call).await.inspect_err(|_| self.note_silent(address))
+        {
+            return result;
+        }
+        Err(unavailable(format!("{address}: no response within {CALL_TIMEOUT:?}")))
+    }
+
+    /// Whether the broker has not timed out, or has accepted a connection since.
+    async fn may_respond(&self, address: &str) -> bool {
+        let Some(tried_at) = self.silent.lock().get(address).copied() else { return true };
+        if tried_at.elapsed() < PROBE_INTERVAL {
+            return false;
+        }
+        let responds = clock::timeout(PROBE_TIMEOUT, self.connect(address)).await.is_ok();
+        if responds {
+            self.silent.lock().remove(address);
+        } else {
+            self.note_silent(address);
+        }
+        responds
+    }
+
+    fn note_silent(&self, address: &str) {
+        self.close_idle(address);
+        self.silent.lock().insert(address.to_owned(), clock::now());
+    }
+
+    /// A broker does not read from a throttled connection, so the next call needs a new one.
+    pub fn close_idle(&self, address: &str) {
+        self.idle_connections.lock().remove(address);
     }
 
     fn take_idle(&self, address: &str) -> Option<Connection> {
@@ -138,11 +182,6 @@ impl fmt::Debug for Brokers {
 /// Whether the broker has accepted the connection, but has not spoken the expected protocol.
 fn is_rejection(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::InvalidData)
-}
-
-async fn with_timeout<T>(address: &str, call: impl Future<Output = Result<T, MirrorError>>) -> Result<T, MirrorError> {
-    let ended = clock::timeout(CALL_TIMEOUT, call).await;
-    ended.unwrap_or_else(|_| Err(unavailable(format!("{address}: no response within {CALL_TIMEOUT:?}"))))
 }
 
 pub(crate) fn unavailable(what: String) -> MirrorError {

@@ -8,56 +8,83 @@ use seedlog_client::mirror::{BATCH_BYTES_MAX, MirrorError};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{FetchPartition, FetchRequest, FetchTopic, READ_COMMITTED, RawFetchRequest};
 use seedlog_records::{AbortedTransaction, CommittedRead, PlacedBatch, read_committed};
-use seedlog_runtime::clock;
+use seedlog_runtime::Mutex;
+use seedlog_runtime::clock::{self, Instant};
 use std::time::Duration;
 
 /// A broker waits only if it has no batch at hand, for example while it reads from tiered storage.
 const WAIT_MS: i32 = 500;
 const EMPTY_RESPONSES_MAX: u32 = 4;
+/// Kafka averages over eleven seconds by default. It never sends a batch that exceeds the quota of the whole window.
+const QUOTA_WINDOW_MAX: Duration = Duration::from_secs(15);
 
-/// Reads from the leader at `address`, and waits while it throttles the client. A response without a complete batch
-/// says nothing about the offsets, so it never counts as a gap.
-pub(crate) async fn read(
-    brokers: &Brokers,
-    address: &str,
-    wanted: ReadRequest<'_>,
-) -> Result<SourceBatches, MirrorError> {
-    let ReadRequest { topic, partition, offset, .. } = wanted;
-    let action = || format!("read offset {offset} of {:?}, partition {partition}", topic.name);
-    let request = fetch_request(wanted);
+#[derive(Debug, Default)]
+pub(crate) struct Fetcher {
+    /// When any read last got records. Until then, it may have used up the quota.
+    received_at: Mutex<Option<Instant>>,
+}
 
-    let mut empty_responses = 0;
-    while empty_responses < EMPTY_RESPONSES_MAX {
-        let response = brokers.call(address, &request).await?;
-        check_code(response.error, action)?;
-        let throttle_time = Duration::from_millis(response.throttle_time_ms.max(0) as u64);
+impl Fetcher {
+    /// Reads from the leader at `address`. A response without a complete batch says nothing about the offsets, so it
+    /// never counts as a gap.
+    pub async fn read(
+        &self,
+        brokers: &Brokers,
+        address: &str,
+        wanted: ReadRequest<'_>,
+        waits_for_quota: bool,
+    ) -> Result<SourceBatches, MirrorError> {
+        let ReadRequest { topic, partition, offset, .. } = wanted;
+        let action = || format!("read offset {offset} of {:?}, partition {partition}", topic.name);
+        let request = fetch_request(wanted);
 
-        if let Some(fetched) = response.topics.into_iter().flat_map(|topic| topic.partitions).next() {
-            check_code(fetched.error, action)?;
-            if fetched.last_stable_offset <= offset as i64 {
-                return Err(unavailable(format!("cannot {}: its leader has fallen behind", action())));
+        let began_at = clock::now();
+        let mut empty_responses = 0;
+        while empty_responses < EMPTY_RESPONSES_MAX {
+            let response = brokers.call(address, &request).await?;
+            check_code(response.error, action)?;
+            let throttle_time = Duration::from_millis(response.throttle_time_ms.max(0) as u64);
+
+            if let Some(fetched) = response.topics.into_iter().flat_map(|topic| topic.partitions).next() {
+                check_code(fetched.error, action)?;
+                if fetched.last_stable_offset <= offset as i64 {
+                    return Err(unavailable(format!("cannot {}: its leader has fallen behind", action())));
+                }
+
+                let listed = fetched.aborted_transactions.unwrap_or_default().into_iter();
+                let aborted: Vec<_> = listed
+                    .map(|it| AbortedTransaction { producer_id: it.producer_id, first_offset: it.first_offset })
+                    .collect();
+                let read = read_committed(fetched.batches, offset, &aborted, BATCH_BYTES_MAX);
+                let read = read.map_err(|error| MirrorError::unreadable(&topic.name, partition, offset, error.why))?;
+                if read.next_offset > offset {
+                    *self.received_at.lock() = Some(clock::now());
+                    return Ok(source_batches(read, offset, fetched.high_watermark as u64));
+                }
             }
 
-            let listed = fetched.aborted_transactions.unwrap_or_default().into_iter();
-            let aborted: Vec<_> = listed
-                .map(|it| AbortedTransaction { producer_id: it.producer_id, first_offset: it.first_offset })
-                .collect();
-            let read = read_committed(fetched.batches, offset, &aborted, BATCH_BYTES_MAX);
-            let read = read.map_err(|error| MirrorError::unreadable(&topic.name, partition, offset, error.why))?;
-            if read.next_offset > offset {
-                return Ok(source_batches(read, offset, fetched.high_watermark as u64));
+            if throttle_time.is_zero() {
+                empty_responses += 1;
+                continue;
             }
+
+            let idle_time = self.received_at.lock().map_or(began_at, |at| at.max(began_at)).elapsed();
+            let wait_max = if waits_for_quota { QUOTA_WINDOW_MAX.saturating_sub(idle_time) } else { Duration::ZERO };
+            if throttle_time > wait_max {
+                brokers.close_idle(address);
+            }
+            if wait_max.is_zero() {
+                let why = "Kafka's quota consumer_byte_rate does not let its batch through; raise it to at least a \
+                       tenth of the batch's size, plus the rate of the other topics";
+                return Err(MirrorError::unreadable(&topic.name, partition, offset, why));
+            }
+            clock::sleep(throttle_time.min(wait_max)).await;
         }
 
-        if throttle_time.is_zero() {
-            empty_responses += 1;
-        }
-        clock::sleep(throttle_time).await;
+        // Before KAFKA-17076, compaction could remove the last batch of a partition.
+        let why = "Kafka returns no batch although the partition ends later; this ends when it gets another record";
+        Err(MirrorError::unreadable(&topic.name, partition, offset, why))
     }
-
-    // Before KAFKA-17076, compaction could remove the last batch of a partition.
-    let why = "Kafka returns no batch although the partition ends later; this ends when it gets another record";
-    Err(MirrorError::unreadable(&topic.name, partition, offset, why))
 }
 
 /// Whether Kafka denies this client the records of the topic. The request is for the end of a partition, so it reads

@@ -9,6 +9,7 @@ mod groups;
 mod login;
 mod members;
 mod metadata;
+mod outages;
 pub mod preflight;
 mod settings;
 mod sizes;

@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(crate) struct ClusterMetadata {
     pub cluster_id: String,
+    /// The address of that broker.
+    pub origin: String,
     /// The address of each running broker, by id.
     pub addresses: BTreeMap<i32, String>,
     /// By name. The partitions are sorted by number.
@@ -21,7 +23,7 @@ pub(crate) struct ClusterMetadata {
 }
 
 impl ClusterMetadata {
-    fn new(response: MetadataResponse) -> ClusterMetadata {
+    fn new(origin: &str, response: MetadataResponse) -> ClusterMetadata {
         let mut topics = BTreeMap::new();
         for mut topic in response.topics {
             topic.partitions.sort_by_key(|partition| partition.partition);
@@ -29,13 +31,10 @@ impl ClusterMetadata {
         }
         ClusterMetadata {
             cluster_id: response.cluster_id.unwrap_or_default(),
+            origin: origin.to_owned(),
             addresses: response.brokers.iter().map(|broker| (broker.id, address_of(broker))).collect(),
             topics,
         }
-    }
-
-    pub fn any_address(&self) -> &str {
-        self.addresses.values().next().expect("metadata without brokers is rejected")
     }
 
     /// The address of the partition's leader.
@@ -70,7 +69,8 @@ impl MetadataFetcher {
         let candidates = self.0.lock().next_candidates(&brokers.options.bootstrap);
         let mut first_error = None;
         for address in candidates {
-            let fetched = brokers.call(&address, &request).await.map(ClusterMetadata::new);
+            let fetched =
+                brokers.call(&address, &request).await.map(|response| ClusterMetadata::new(&address, response));
             match fetched.and_then(|metadata| self.0.lock().accept(&address, metadata)) {
                 Err(error) if error.is_transient() => first_error = first_error.or(Some(error)),
                 ended => return ended,

@@ -1,11 +1,13 @@
 //! [`KafkaSource`] combines the other modules into the [`Source`] of a mirror.
 
 use crate::brokers::{Brokers, KafkaOptions, check_code, refused, unavailable};
+use crate::fetch::Fetcher;
 use crate::metadata::{ClusterMetadata, MetadataFetcher};
+use crate::outages::{Operation, Outages};
 use crate::settings::{self, KafkaSettings};
 use crate::sizes::PartitionSizes;
-use crate::topics::{add_offsets, source_topic, topic_id};
-use crate::{fetch, groups, members};
+use crate::topics::{ListedPartitions, list_partitions, source_topic, topic_id};
+use crate::{groups, members};
 use seedlog_api::v1::{ConfigChange, TopicConfig};
 use seedlog_client::mirror::source::*;
 use seedlog_client::mirror::{MirrorError, MirrorOptions};
@@ -29,6 +31,8 @@ pub struct KafkaSource {
     metadata: Mutex<Arc<ClusterMetadata>>,
     /// By topic id.
     settings: Mutex<BTreeMap<u128, CachedSettings>>,
+    fetcher: Fetcher,
+    outages: Mutex<Outages>,
 }
 
 #[derive(Debug)]
@@ -45,6 +49,8 @@ impl KafkaSource {
             metadata_fetcher: MetadataFetcher::default(),
             metadata: Mutex::default(),
             settings: Mutex::default(),
+            fetcher: Fetcher::default(),
+            outages: Mutex::default(),
         }
     }
 
@@ -72,12 +78,28 @@ impl KafkaSource {
         for (id, cached) in self.settings.lock().iter() {
             topics.extend(ids.get(id).map(|name| source_topic(name, &metadata.topics[*name], &cached.settings)));
         }
-        add_offsets(&self.brokers, &metadata, &mut topics).await?;
+        self.outages.lock().begin_round(options.ends_at_end);
+        let listed = list_partitions(&self.brokers, &metadata, &topics).await;
+        self.add_partitions(&mut topics, listed)?;
 
         // Kafka's own id can be too long for `mirror_of`.
         let cluster_id = format!("kafka-{:08x}", crc_fast::crc32_iscsi(metadata.cluster_id.as_bytes()));
         *self.metadata.lock() = metadata;
         Ok(SourceTopics { cluster_id, topics })
+    }
+
+    /// Marks the topics that have been unavailable for long. Any other error fails the whole listing.
+    fn add_partitions(&self, topics: &mut [SourceTopic], listed: Vec<ListedPartitions>) -> Result<(), MirrorError> {
+        let mut outages = self.outages.lock();
+        let mut result = Ok(());
+        for (topic, listed) in topics.iter_mut().zip(listed) {
+            match outages.note(Operation::ListOffsets { topic_id: topic.id }, Some(&topic.name), listed) {
+                Ok(partitions) => topic.partitions = partitions,
+                Err(error @ MirrorError::TopicUnavailable { .. }) => topic.error = Some(error),
+                Err(error) => result = result.and(Err(error)),
+            }
+        }
+        result
     }
 
     /// `names` has the current topics, by id.
@@ -93,11 +115,12 @@ impl KafkaSource {
             }
             names.contains_key(id)
         });
-        let Some(first) = outdated.values().next() else { return Ok(()) };
+        if outdated.is_empty() {
+            return Ok(());
+        }
 
-        let address = metadata.leader(first, 0)?;
-        let mut described =
-            settings::describe(&self.brokers, address, &Vec::from_iter(outdated.values().copied())).await?;
+        let outdated_names = Vec::from_iter(outdated.values().copied());
+        let mut described = settings::describe(&self.brokers, &metadata.origin, &outdated_names).await?;
         let read_at = clock::now();
         for (id, name) in outdated {
             self.settings
@@ -109,10 +132,12 @@ impl KafkaSource {
 
     async fn list_groups(&self, options: &MirrorOptions) -> Result<Vec<SourceGroup>, MirrorError> {
         let metadata = self.metadata_fetcher.fetch(&self.brokers).await?;
-        if groups::may_be_hidden(&self.brokers, metadata.any_address()).await? {
+        if groups::may_be_hidden(&self.brokers, &metadata.origin).await? {
             return Err(refused("listing all groups requires the permission Describe on the cluster".to_owned()));
         }
-        groups::list_with_offsets(&self.brokers, &metadata, options).await
+        self.outages.lock().begin_round(options.ends_at_end);
+        let listed = groups::list_with_offsets(&self.brokers, &metadata, options).await;
+        self.outages.lock().note(Operation::ListGroups, None, listed)
     }
 
     async fn find_hidden_topics(&self, options: &MirrorOptions) -> Result<HiddenTopics, MirrorError> {
@@ -165,7 +190,7 @@ impl Source for KafkaSource {
     }
 
     fn may_hide_groups(&self) -> SourceFuture<'_, bool> {
-        Box::pin(async { groups::may_be_hidden(&self.brokers, self.last_metadata().any_address()).await })
+        Box::pin(async { groups::may_be_hidden(&self.brokers, &self.last_metadata().origin).await })
     }
 
     fn running_groups(&self) -> SourceFuture<'_, Vec<RunningGroup>> {
@@ -179,7 +204,11 @@ impl Source for KafkaSource {
     fn read<'a>(&'a self, request: ReadRequest<'a>) -> SourceFuture<'a, SourceBatches> {
         Box::pin(async move {
             let metadata = self.last_metadata();
-            fetch::read(&self.brokers, metadata.leader(&request.topic.name, request.partition)?, request).await
+            let operation = Operation::read(request);
+            let waits_for_quota = self.outages.lock().may_wait_for_quota(operation);
+            let leader = metadata.leader(&request.topic.name, request.partition)?;
+            let read = self.fetcher.read(&self.brokers, leader, request, waits_for_quota).await;
+            self.outages.lock().note(operation, Some(&request.topic.name), read)
         })
     }
 }

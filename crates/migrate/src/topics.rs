@@ -3,7 +3,7 @@
 use crate::brokers::{Brokers, check_code, unavailable};
 use crate::metadata::ClusterMetadata;
 use crate::settings::KafkaSettings;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use seedlog_api::v1::Partition;
 use seedlog_client::mirror::MirrorError;
 use seedlog_client::mirror::source::SourceTopic;
@@ -51,57 +51,75 @@ pub(crate) fn source_topic(
     }
 }
 
-/// One partition among the topics of [`add_offsets`].
+/// The partitions of one topic.
+pub(crate) type ListedPartitions = Result<Vec<Partition>, MirrorError>;
+
+/// One partition among the topics of [`list_partitions`].
 #[derive(Clone, Copy)]
 struct PartitionIndex {
     topic: usize,
     partition: u32,
 }
 
-/// Asks the leaders for the offsets of all partitions.
-pub(crate) async fn add_offsets(
+/// Asks the leaders for the offsets of all partitions. Returns one result for each topic.
+pub(crate) async fn list_partitions(
     brokers: &Brokers,
     metadata: &ClusterMetadata,
-    topics: &mut [SourceTopic],
-) -> Result<(), MirrorError> {
+    topics: &[SourceTopic],
+) -> Vec<ListedPartitions> {
+    let mut results: Vec<ListedPartitions> = topics.iter().map(|topic| Ok(topic.partitions.clone())).collect();
     let mut by_leader: BTreeMap<&str, Vec<PartitionIndex>> = BTreeMap::new();
     for (index, topic) in topics.iter().enumerate() {
         for partition in 0..topic.partitions.len() as u32 {
-            let leader = metadata.leader(&topic.name, partition)?;
-            by_leader.entry(leader).or_default().push(PartitionIndex { topic: index, partition });
+            match metadata.leader(&topic.name, partition) {
+                Ok(leader) => by_leader.entry(leader).or_default().push(PartitionIndex { topic: index, partition }),
+                Err(error) => results[index] = Err(error),
+            }
         }
     }
 
-    let listings = by_leader.iter().map(|(address, indexes)| list_partitions(brokers, address, topics, indexes));
-    let listed = try_join_all(listings).await?;
-    for (index, partition) in by_leader.values().flatten().zip(listed.into_iter().flatten()) {
-        topics[index.topic].partitions[index.partition as usize] = partition;
+    let listings = by_leader.iter().map(|(address, indexes)| async move {
+        let listed = list_at_leader(brokers, address, topics, indexes).await;
+        listed.unwrap_or_else(|error| vec![Err(error); indexes.len()])
+    });
+    for (index, listed) in by_leader.values().flatten().zip(join_all(listings).await.into_iter().flatten()) {
+        match (&mut results[index.topic], listed) {
+            (Ok(partitions), Ok(partition)) => partitions[index.partition as usize] = partition,
+            (result, Err(error)) => *result = Err(error),
+            (Err(_), Ok(_)) => {}
+        }
     }
-    Ok(())
+    results
 }
 
-async fn list_partitions(
+/// Returns one result for each of the `indexes`, unless a call fails.
+async fn list_at_leader(
     brokers: &Brokers,
     address: &str,
     topics: &[SourceTopic],
     indexes: &[PartitionIndex],
-) -> Result<Vec<Partition>, MirrorError> {
+) -> Result<Vec<Result<Partition, MirrorError>>, MirrorError> {
     let list = |timestamp, isolation_level| list_offsets(brokers, address, topics, indexes, timestamp, isolation_level);
     // In this order, new records never look like an open transaction.
     let starts = list(EARLIEST, READ_UNCOMMITTED).await?;
     let ends = list(LATEST, READ_UNCOMMITTED).await?;
     let stable_ends = list(LATEST, READ_COMMITTED).await?;
 
-    let partition = |index: usize| Partition {
-        first_offset: starts[index],
-        next_offset: ends[index].max(starts[index]),
-        first_open_offset: Some(stable_ends[index].max(starts[index])).filter(|stable_end| *stable_end < ends[index]),
-        ..Partition::default()
+    let partition = |index: usize| {
+        let start = starts[index].clone()?;
+        let end = ends[index].clone()?;
+        let stable_end = stable_ends[index].clone()?.max(start);
+        Ok(Partition {
+            first_offset: start,
+            next_offset: end.max(start),
+            first_open_offset: Some(stable_end).filter(|stable_end| *stable_end < end),
+            ..Partition::default()
+        })
     };
     Ok((0..indexes.len()).map(partition).collect())
 }
 
-/// Returns one offset for each of the `indexes`.
+/// Returns one result for each of the `indexes`, unless the call fails.
 async fn list_offsets(
     brokers: &Brokers,
     address: &str,
@@ -109,7 +127,7 @@ async fn list_offsets(
     indexes: &[PartitionIndex],
     timestamp: i64,
     isolation_level: i8,
-) -> Result<Vec<u64>, MirrorError> {
+) -> Result<Vec<Result<u64, MirrorError>>, MirrorError> {
     let query = |index: &PartitionIndex| OffsetQuery {
         partition: index.partition as i32,
         current_leader_epoch: topics[index.topic].leader_epoch(index.partition).unwrap_or(-1),
@@ -125,15 +143,14 @@ async fn list_offsets(
 
     let mut found = BTreeMap::new();
     for ByTopic { name, partitions } in &response.topics {
-        for listed in partitions {
-            check_code(listed.error, || format!("list the offsets of {name:?}, partition {}", listed.partition))?;
-            found.insert((name, listed.partition), listed.offset);
-        }
+        found.extend(partitions.iter().map(|listed| ((name, listed.partition), listed)));
     }
     let offset = |&PartitionIndex { topic, partition }: &PartitionIndex| {
         let name = &topics[topic].name;
-        let offset = found.get(&(name, partition as i32)).and_then(|offset| u64::try_from(*offset).ok());
-        offset.ok_or_else(|| unavailable(format!("{address} has listed no offset for {name:?}, partition {partition}")))
+        let missing = || unavailable(format!("{address} has listed no offset for {name:?}, partition {partition}"));
+        let listed = found.get(&(name, partition as i32)).ok_or_else(missing)?;
+        check_code(listed.error, || format!("list the offsets of {name:?}, partition {partition}"))?;
+        u64::try_from(listed.offset).map_err(|_| missing())
     };
-    indexes.iter().map(offset).collect()
+    Ok(indexes.iter().map(offset).collect())
 }

@@ -101,6 +101,7 @@ pub const MIRROR_STATES: &[&str] = &[
     "mirror_in_trouble",
     "migrated",
     "kafka_throttled",
+    "kafka_topic_offline",
     "kafka_truncated",
     "cutover_killed",
     "cutover_met_a_busy_source",

@@ -38,6 +38,9 @@ pub enum MirrorError {
     UnknownTopic { topic: String },
     #[error("cannot read offset {offset} of {topic:?}, partition {partition}: {why}")]
     Unreadable { topic: String, partition: u32, offset: u64, why: String },
+    /// The source has failed for so long to serve this topic that the others no longer wait for it.
+    #[error("the topic {topic:?} is unavailable: {cause}")]
+    TopicUnavailable { topic: String, cause: Box<MirrorError> },
     #[error("source and destination are the same cluster, {cluster_id}")]
     SameCluster { cluster_id: String },
     #[error("the {side} is now another cluster: it was {was} and is {is}")]

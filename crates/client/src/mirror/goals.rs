@@ -84,7 +84,8 @@ impl CopyGoals {
         }
     }
 
-    /// Checks that each topic is copied, or can still be copied. Adds those that the source has deleted to `failures`.
+    /// Checks that each topic is copied, or can still be copied. Adds those that the source has deleted, or whose
+    /// ends are unknown, to `failures`.
     ///
     /// # Errors
     /// If a partition of the source has become shorter.
@@ -104,6 +105,11 @@ impl CopyGoals {
                     continue;
                 }
             };
+
+            if let Err(error) = initial.check_available().and(pair.source.check_available()) {
+                failures.add(&topic, error);
+                continue;
+            }
 
             *is_copied = true;
             for (partition, before) in (0..).zip(ends.iter_mut().map(|end| *end.get_mut())) {
@@ -139,6 +145,16 @@ mod tests {
                 .unwrap();
             assert_eq!(goals.end(0, 0), expected_goal);
         }
+    }
+
+    #[test]
+    fn a_topic_whose_end_was_unknown_at_the_start_has_failed() {
+        let cause = MirrorError::SourceUnavailable { what: "no leader".to_owned() }.into();
+        let error = Some(MirrorError::TopicUnavailable { topic: String::new(), cause });
+        let mut goals = CopyGoals::of([SourceTopic { error: error.clone(), ..SourceTopic::default() }]);
+        let failures = RoundFailures::default();
+        goals.update(&[TopicPair::new("a", SourceTopic::default(), None, "")], &failures).unwrap();
+        assert_eq!(failures.topics().remove(""), error);
     }
 
     #[test]

@@ -37,9 +37,8 @@ impl Mirror {
         report: EventCallback<'_>,
     ) -> Result<(), MirrorError> {
         let mut closing = Vec::new();
-        for pair in
-            pairs.iter().filter(|pair| pair.is_closing() && pair.check_fence(self.options.fencing_token).is_ok())
-        {
+        let available = pairs.iter().filter(|pair| pair.source.check_available().is_ok());
+        for pair in available.filter(|pair| pair.is_closing() && pair.check_fence(self.options.fencing_token).is_ok()) {
             let copy = pair.existing_copy();
             let ends = pair.source.ends();
             if *observed.source_ends.entry(copy.mirror_of.clone()).or_insert_with(|| ends.clone()) != ends {

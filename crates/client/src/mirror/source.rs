@@ -88,6 +88,14 @@ impl SourceTopic {
         self.leader_epochs.get(partition as usize).copied()
     }
 
+    /// Fails if the source could not list the topic's offsets, so that `partitions` say nothing.
+    pub fn check_available(&self) -> Result<(), MirrorError> {
+        match &self.error {
+            Some(error @ MirrorError::TopicUnavailable { .. }) => Err(error.clone()),
+            _ => Ok(()),
+        }
+    }
+
     /// The offset after the last record of each partition.
     pub fn ends(&self) -> Vec<u64> {
         self.partitions.iter().map(|partition| partition.next_offset).collect()

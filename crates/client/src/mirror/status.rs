@@ -49,7 +49,8 @@ impl Mirror {
     /// destination may become reachable much later.
     pub(super) async fn read_goals(&self) -> Result<CopyGoals, MirrorError> {
         let mut topics = self.selected_topics().await?;
-        topics.retain(|topic| self.options.ends_at_end && was_written(&topic.partitions));
+        let may_have_records = |topic: &SourceTopic| was_written(&topic.partitions) || topic.check_available().is_err();
+        topics.retain(|topic| self.options.ends_at_end && may_have_records(topic));
         Ok(CopyGoals::of(topics))
     }
 
@@ -99,7 +100,10 @@ impl Mirror {
         for topic in topics.into_iter().filter(|topic| self.options.selects(&topic.name)) {
             let copy = copies.remove(&topic.name);
             let pair = TopicPair::new(&source_id, topic, copy, &self.closing_suffix);
-            if !self.options.topics.is_empty() || !pair.is_unused_default() {
+            if let Err(error) = pair.source.check_available() {
+                failures.add(&pair.source.name, error);
+                pairs.push(pair);
+            } else if !self.options.topics.is_empty() || !pair.is_unused_default() {
                 pairs.push(pair);
             }
         }
@@ -108,7 +112,10 @@ impl Mirror {
         // If nothing was ever copied from this source, a conflict suggests a wrong address. It then stops the whole
         // mirror before it changes the destination.
         let is_established = !claimed.is_empty() || pairs.iter().any(TopicPair::is_copied_from_this_cluster);
-        let fail = |pair, error| if is_established { self.isolate_failure(failures, pair, error) } else { Err(error) };
+        let fail = |pair, error| {
+            let is_conflict = !matches!(error, MirrorError::TopicUnavailable { .. });
+            if is_conflict && !is_established { Err(error) } else { self.isolate_failure(failures, pair, error) }
+        };
         let mut comparisons = Vec::new();
         for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             let name = &pair.source.name;
@@ -147,7 +154,8 @@ impl Mirror {
             }
         }
 
-        let partitions = pairs.iter().flat_map(TopicPair::partitions).collect();
+        let available = pairs.iter().filter(|pair| pair.source.check_available().is_ok());
+        let partitions = available.flat_map(TopicPair::partitions).collect();
         Ok((MirrorStatus { source_id, destination_id, partitions, failed_topics, released_topics }, pairs))
     }
 

@@ -112,16 +112,16 @@ impl KafkaBroker {
 
     fn metadata(&self, kafka: &Kafka, request: MetadataRequest) -> MetadataResponse {
         assert!(!request.allow_auto_topic_creation, "the mirror may create a topic in Kafka");
-        let partition = |(partition, log): (i32, &PartitionLog)| PartitionMetadata {
+        let partition = |name, (partition, log): (i32, &PartitionLog)| PartitionMetadata {
             partition,
-            leader_id: log.leader,
+            leader_id: if kafka.offline_topic == Some(name) { -1 } else { log.leader },
             leader_epoch: log.leader_epoch,
             ..PartitionMetadata::default()
         };
         let topics = (1..).zip(&kafka.topics).map(|(id, (name, logs))| TopicMetadata {
             name: Some((*name).to_owned()),
             id,
-            partitions: (0..).zip(logs).map(partition).collect(),
+            partitions: (0..).zip(logs).map(|it| partition(*name, it)).collect(),
             ..TopicMetadata::default()
         });
         let broker = |id| Broker { id, host: host(id, self.is_slow), port: PORT.into(), rack: None };

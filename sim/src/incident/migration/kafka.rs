@@ -37,6 +37,8 @@ pub struct Kafka {
     pub share_group_has_members: bool,
     /// The mirror may not describe [`VISITS`].
     pub hides_a_topic: bool,
+    /// The partitions of this topic have no leader.
+    pub offline_topic: Option<&'static str>,
     pub has_expired_tombstones: bool,
     pub has_truncated: bool,
     pub rng: ChaCha12Rng,
@@ -65,6 +67,7 @@ impl Kafka {
             group_has_members: true,
             share_group_has_members: !is_old && rng.random_bool(0.3),
             hides_a_topic: !is_old && rng.random_bool(0.3),
+            offline_topic: None,
             has_expired_tombstones: false,
             has_truncated: false,
             rng,

@@ -32,6 +32,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+const COPIED_BESIDE_OFFLINE_WITHIN: Duration = Duration::from_secs(60);
+
 struct Migration {
     plan: Arc<Plan>,
     world: World,
@@ -62,6 +64,9 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
 
 impl Migration {
     async fn move_and_compare(&self, mirror: NodeId, nodes: &[Node]) -> ScriptResult {
+        if self.random(0..4) == 0 {
+            self.copy_beside_an_offline_topic().await?;
+        }
         let operating = async {
             self.pause(0..6_000).await;
             self.cut_over_eventually(&[EMPTY]).await?;
@@ -78,6 +83,23 @@ impl Migration {
         wait_until_ready(nodes).await?;
         check::compare(&self.kafka, &connect(&self.plan)).await?;
         self.world.count("migrated");
+        Ok(())
+    }
+
+    async fn copy_beside_an_offline_topic(&self) -> ScriptResult {
+        self.kafka.lock().offline_topic = Some(TABLE);
+        self.kafka.lock().produce(ORDERS, None);
+        let copy = connect(&self.plan).topic(ORDERS);
+        let copied = async {
+            while !copy.info().await.is_ok_and(|topic| topic.partitions.iter().any(|it| it.next_offset > 0)) {
+                clock::sleep(Duration::from_millis(500)).await;
+            }
+        };
+        clock::timeout(COPIED_BESIDE_OFFLINE_WITHIN, copied)
+            .await
+            .map_err(|_| "an offline topic has stopped the others")?;
+        self.kafka.lock().offline_topic = None;
+        self.world.count("kafka_topic_offline");
         Ok(())
     }
 
@@ -165,6 +187,8 @@ impl Migration {
     fn observe(&self, event: MirrorEvent) {
         self.world.event(format!("mirror: {event:?}"));
         let is_expected = match &event {
+            // A slow mirror can report the outage after its end.
+            MirrorEvent::TopicFailed { topic, error: MirrorError::TopicUnavailable { .. } } => topic == TABLE,
             MirrorEvent::TopicFailed { error, .. } => {
                 matches!(error, MirrorError::Closing { .. }) || self.is_due_to_truncation(error)
             }

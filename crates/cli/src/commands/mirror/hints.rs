@@ -41,7 +41,7 @@ pub fn with_hint(error: &MirrorError) -> String {
         }
         MirrorError::Closing { .. } => "; if that process has ended, run --cut-over again or --abandon-cutover",
         MirrorError::CutoverRefused(obstacle) => cutover_hint(obstacle),
-        MirrorError::Unreadable { .. } => "; see --exclude",
+        MirrorError::Unreadable { .. } | MirrorError::TopicUnavailable { .. } => "; see --exclude",
         MirrorError::SourceLoginFailed { .. } => "; see --from-user",
         MirrorError::Call { side: Side::Source, error } if error.is_login_refused() => "; see --from-user",
         MirrorError::Call { error, .. } if error.is_login_refused() => "; see --user",

@@ -218,6 +218,20 @@ fn a_killed_cutover_is_abandoned_by_a_refused_one_by_a_command_and_by_new_record
 }
 
 #[test]
+fn an_abandoned_cutover_deletes_nothing() {
+    let it = Move::start();
+    it.source.must("produce -t orders -m archived");
+    it.copy_once();
+    it.source.must("topic trim orders 1 --yes");
+
+    let mut cutover = it.start_cutover();
+    within(SOON, "the cutover waits for an idle source", || cutover.log.read().contains("verifying the copy"));
+    it.copy.must(&it.mirror("--abandon-cutover"));
+    assert_eq!(cutover.child.wait().unwrap().code(), Some(1));
+    assert!(it.copy.must("consume -t orders").contains("archived"));
+}
+
+#[test]
 fn a_cutover_does_not_hold_the_keys_of_a_compacted_topic_in_memory() {
     let it = Move::start();
     it.source.must("topic create t --cleanup-policy compact");

@@ -22,6 +22,7 @@ impl Mirror {
     pub(super) async fn idle_source(&self) -> Result<IdleSource, MirrorError> {
         let mut topics = BTreeMap::new();
         for topic in self.selected_topics().await? {
+            topic.check_available()?;
             check_no_open_transaction(&topic)?;
             topics.insert(topic.name.clone(), TopicEnds { id: topic.id, ends: topic.ends() });
         }

@@ -143,7 +143,12 @@ impl Cutover {
         let VerifiedTopic { copy, settings, first_offsets } = topic;
         let client = self.mirror.destination.cluster.topic(&copy.name).topic_id(copy.id);
         for ((number, partition), &first_offset) in (0..).zip(&copy.partitions).zip(first_offsets) {
-            if partition.first_offset < first_offset {
+            if partition.first_offset >= first_offset {
+                continue;
+            }
+            // A trim has no conditions, and an abandoned cutover must not delete anything.
+            let current = client.info().await.map_err(MirrorError::from_call(Side::Destination))?;
+            if current.mirror_claim == copy.mirror_claim {
                 client.partition(number).trim(first_offset).await.map_err(MirrorError::from_call(Side::Destination))?;
             }
         }
