@@ -22,6 +22,8 @@ from size.probes import cpu_seconds
 P99_RATIO_MAX = 3
 QUOTA_BYTES_PER_S = 10_000_000
 QUOTA_ERROR_PERCENT_MAX = 10
+# An idle client may use ten seconds of its quota at once, and earns more meanwhile.
+QUOTA_BURST_BYTES = 13 * QUOTA_BYTES_PER_S
 LONE_PRODUCER_RATIO_MIN = 0.97
 
 
@@ -90,6 +92,8 @@ def measure(name: str, with_users: bool, options: argparse.Namespace) -> int:
         alone_ms = application.p99_ms(options.seconds)
 
         with saturating(neighbour.kind, greedy_settings) as totals:
+            if neighbour.quota_option:
+                until("the burst is used up", lambda: totals()["bytes"] >= QUOTA_BURST_BYTES)
             bytes_before = totals()["bytes"]
             started = time.monotonic()
             beside_ms = application.p99_ms(options.seconds)

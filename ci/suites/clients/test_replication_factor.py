@@ -74,7 +74,8 @@ def test_a_reassignment_of_all_partitions_changes_the_factor_and_keeps_the_recor
 def test_the_factor_outlasts_changes_of_the_membership():
     with SeedlogCluster(3, [STABLE_LEADER]) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.wait_until_ready().address})
-        declared, undeclared = create(admin, 1, 3), create(admin, 1)
+        declared, undeclared, reassigned = create(admin, 1, 3), create(admin, 1), create(admin, 1)
+        assert not reassign(cluster.nodes[0], reassigned, replicas(admin, reassigned))
 
         gone = followers(cluster)[0]
         gone.kill()
@@ -85,6 +86,10 @@ def test_the_factor_outlasts_changes_of_the_membership():
         until("the topic without a factor has two replicas", lambda: factors(admin, undeclared) == [2])
         partition = admin.list_topics(declared, timeout=30).topics[declared].partitions[0]
         assert (len(partition.replicas), len(partition.isrs)) == (3, 2)
+        assert factors(admin, reassigned) == [3]
+        admin.create_partitions([NewPartitions(declared, 2, replica_assignment=[partition.replicas])])[
+            declared
+        ].result()
 
 
 def test_behind_one_address_the_factor_reads_back_and_can_be_raised():
@@ -97,6 +102,7 @@ def test_behind_one_address_the_factor_reads_back_and_can_be_raised():
         name = create(admin, 1, 2)
         assert replicas(admin, name) == [[0, 1]]
         assert list(admin.list_topics(timeout=30).brokers) == [0]
+        assert len(admin.describe_cluster().result().nodes) == 1
 
         with connect(cluster.nodes[0]) as connection:
             ask(connection, "ApiVersions", 3, client_software_name="sarama", client_software_version="1.0")

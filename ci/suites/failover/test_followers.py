@@ -4,6 +4,8 @@
 
 import contextlib
 import functools
+import http.client
+import time
 
 import pytest
 
@@ -100,6 +102,25 @@ def test_a_consumer_without_a_rack_returns_to_the_leader_after_its_replay(librar
     until("the leader serves the consumer", lambda: reader.is_served_by(reader.leader), 30)
 
 
+def test_a_follower_serves_a_later_replay_on_the_same_connection(cluster):
+    leader = cluster.wait_until_ready()
+    partition = Partition(create_topic(cluster), 0)
+    with connect(followers(cluster)[0]) as connection:
+
+        def fetch(offset):
+            asked = {"partition": 0, "fetch_offset": offset, "partition_max_bytes": 1000}
+            topics = [{"topic": partition.topic, "partitions": [asked]}]
+            response = ask(connection, "Fetch", 12, replica_id=-1, max_wait_ms=100, min_bytes=1, topics=topics)
+            return response["responses"][0]["partitions"][0]
+
+        produce(leader, [partition], batch(b"x"))
+        until("the follower returns the consumer", lambda: fetch(0)["preferred_read_replica"] != -1)
+        produce(leader, [partition], batch(b"x"))
+        # The follower tells a new replay from an ignored redirect by this pause.
+        time.sleep(6)
+        assert fetch(1)["preferred_read_replica"] == -1
+
+
 def test_a_consumer_whose_rack_has_no_node_reads_from_the_leader(library, cluster, start):
     reader = Reader(cluster, start, library, "client.rack=elsewhere")
     assert reader.backlog_server is reader.leader and reader.is_served_by(reader.leader)
@@ -139,3 +160,8 @@ def test_behind_one_address_a_node_that_falls_behind_closes_the_connections_of_c
         assert not any(is_closed() for _ in range(5))
         with falling_behind(cluster, follower):
             until("the node closes the connection", is_closed, 60)
+
+            with contextlib.closing(http.client.HTTPConnection(follower.http_address)) as poller:
+                poller.request("GET", f"/v1/topics/{topics[0]['topic']}/records?offset=0&wait_ms=10000")
+                response = poller.getresponse()
+                assert (response.status, response.will_close) == (503, True)

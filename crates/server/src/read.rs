@@ -167,7 +167,13 @@ pub(crate) async fn while_serving<T>(service: &Service, event: impl Future<Outpu
         output = event => Ok(output),
         revoked = service.revoked() => Err(revoked),
         why = service.monitor().out_of_service() => Err(ApiError::NotReady { what: why.to_string() }),
-        why = service.monitor().fallen_behind() => Err(ApiError::NotReady { what: why.to_string() }),
+        why = service.monitor().fallen_behind() => {
+            // Behind a load balancer, only a new connection can reach another node.
+            if service.external_kafka_addrs().is_some_and(|addrs| addrs.single_address().is_some()) {
+                service.caller().account.close();
+            }
+            Err(ApiError::NotReady { what: why.to_string() })
+        }
     }
 }
 

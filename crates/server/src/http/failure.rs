@@ -190,6 +190,10 @@ impl HttpError {
         {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
+        // Behind a load balancer, only a new connection can reach another node.
+        if let HttpError::Api(ApiError::NotReady { .. }) = &self {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
         response
     }
 }

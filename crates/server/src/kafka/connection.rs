@@ -226,7 +226,7 @@ impl Connection {
                 respond!(|handler, request| Box::pin(metadata::metadata(handler, request, software)).await?)
             }
             Api::DescribeCluster => {
-                respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request)).await?)
+                respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request, software)).await?)
             }
             Api::DescribeQuorum => respond!(quorum::describe),
             Api::InitProducerId => respond!(produce::init_producer_id, turns),

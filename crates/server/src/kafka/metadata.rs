@@ -10,6 +10,7 @@ use super::replicas::declared_factor;
 use super::topic_id::{resolve_uuid, uuid};
 use super::versions::ClientSoftware;
 use crate::native::servers::format_cluster_id;
+use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
@@ -84,14 +85,11 @@ pub async fn metadata(
 
     let brokers = Brokers::for_caller(service, is_authorized);
     let mut response = MetadataResponse {
-        brokers: brokers.listed.clone(),
+        brokers: listed_for(service, software, &brokers),
         cluster_id: is_authorized.then(|| format_cluster_id(service.cluster_id())),
         controller_id: brokers.leader_id,
         ..MetadataResponse::default()
     };
-    if single_address(service).is_some() && !software.identifies_brokers_by_id() {
-        response.brokers.truncate(1);
-    }
     if request.include_cluster_operations {
         response.authorized_operations = operations::of_cluster(service);
     }
@@ -104,6 +102,14 @@ pub async fn metadata(
         });
     }
     Ok(response)
+}
+
+/// The brokers that the caller's library can cope with.
+fn listed_for(service: &Service, software: &ClientSoftware, brokers: &Brokers) -> Vec<Broker> {
+    // Sarama can send its name after its first request, or never. These are its default client id and Terraform's.
+    let is_sarama = matches!(service.caller().client_id.as_deref(), Some("sarama" | "terraform-provider-kafka"));
+    let gets_all = single_address(service).is_none() || software.identifies_brokers_by_id() || is_sarama;
+    brokers.listed.iter().take(if gets_all { usize::MAX } else { 1 }).cloned().collect()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -192,6 +198,7 @@ fn failed_topic(wanted: TopicNameOrId<'_>, error: ErrorCode) -> TopicMetadata {
 pub async fn describe_cluster(
     handler: &Handler,
     request: DescribeClusterRequest,
+    software: &ClientSoftware,
 ) -> io::Result<DescribeClusterResponse> {
     if request.endpoint_type != BROKER_ENDPOINTS {
         let code = match request.endpoint_type {
@@ -209,7 +216,7 @@ pub async fn describe_cluster(
     let described = |Broker { id, host, port, rack }| DescribedBroker { id, host, port, rack, is_fenced: false };
     let mut response = DescribeClusterResponse {
         controller_id: brokers.leader_id,
-        brokers: brokers.listed.into_iter().map(described).collect(),
+        brokers: listed_for(service, software, &brokers).into_iter().map(described).collect(),
         ..DescribeClusterResponse::default()
     };
     if is_authorized {

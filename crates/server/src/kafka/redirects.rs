@@ -31,6 +31,8 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(900);
 /// How long a follower serves a partition after its consumer has reached the end, or has ignored a redirect. librdkafka
 /// pauses for half a second when it returns, which a consumer that stops at the end should not have to wait for.
 const RETURN_DELAY: Duration = Duration::from_secs(1);
+/// A consumer that ignores its return to the leader fetches again at once. After this long, it has come for a new replay.
+const NEW_VISIT_AFTER: Duration = Duration::from_secs(5);
 /// The memory of a partition in [`Redirects`].
 const REDIRECT_BYTES: usize = 64;
 
@@ -40,9 +42,15 @@ pub struct Redirects {
     /// On the leader: the last redirect of each partition.
     sent: BTreeMap<PartitionId, SentRedirect>,
     failed_at: Option<Instant>,
-    /// On a follower: from when on each partition is sent back to the leader.
-    returns_at: BTreeMap<PartitionId, Instant>,
+    /// On a follower: the partitions that go back to the leader.
+    returns: BTreeMap<PartitionId, Return>,
     charge: Charge,
+}
+
+#[derive(Clone, Copy)]
+enum Return {
+    CaughtUpAt(Instant),
+    SentAt(Instant),
 }
 
 struct SentRedirect {
@@ -67,8 +75,10 @@ pub enum ReadRoute {
     ToRack(Followers),
     /// To followers, if they have a backlog.
     ToFollowers(Followers),
-    /// To the leader, if they have caught up.
-    ToLeader,
+    /// To the leader, if they have caught up. A consumer that is far behind in total has rewound, or is still replaying.
+    ToLeader {
+        is_far_behind: bool,
+    },
     /// To the leader, because this node has fallen behind.
     Away,
 }
@@ -111,7 +121,7 @@ impl ReadRoute {
             return ReadRoute::Stay;
         }
         if monitor.leads().is_none() {
-            return ReadRoute::ToLeader;
+            return ReadRoute::ToLeader { is_far_behind: backlog_bytes >= BACKLOG_BYTES_MIN };
         }
 
         let followers = |ids: Vec<u64>| Followers {
@@ -145,19 +155,21 @@ impl Followers {
 impl Redirects {
     /// The broker that should serve the partition. `None` if this node does.
     pub fn target(&mut self, service: &Service, route: &ReadRoute, read: PartitionRead) -> Option<i32> {
-        let returns_at = self.returns_at.get(&read.id).copied();
-        let is_due = returns_at.is_some_and(|at| at <= clock::now());
+        let planned = self.returns.get(&read.id).copied();
+        let is_due =
+            matches!(planned, Some(Return::CaughtUpAt(at) | Return::SentAt(at)) if at.elapsed() >= RETURN_DELAY);
+        let is_new_visit = matches!(planned, Some(Return::SentAt(at)) if at.elapsed() >= NEW_VISIT_AFTER);
         match route {
             ReadRoute::ToRack(followers) => self.send_to_follower(service, followers, read),
             ReadRoute::ToFollowers(followers) if read.backlog_bytes > 0 && !self.has_failed(read) => {
                 self.send_to_follower(service, followers, read)
             }
-            ReadRoute::ToLeader if read.backlog_bytes >= BACKLOG_BYTES_MIN => {
-                self.returns_at.remove(&read.id);
+            ReadRoute::ToLeader { is_far_behind } if (*is_far_behind || is_new_visit) && read.backlog_bytes > 0 => {
+                self.returns.remove(&read.id);
                 None
             }
-            ReadRoute::ToLeader if is_due => self.send_to_leader(service, read.id),
-            ReadRoute::Away if is_due || returns_at.is_none() => self.send_to_leader(service, read.id),
+            ReadRoute::ToLeader { .. } if is_due => self.send_to_leader(service, read.id),
+            ReadRoute::Away if is_due || planned.is_none() => self.send_to_leader(service, read.id),
             _ => None,
         }
     }
@@ -166,10 +178,10 @@ impl Redirects {
     pub fn note_response(&mut self, service: &Service, route: &ReadRoute, at_end: impl Iterator<Item = PartitionId>) {
         match route {
             ReadRoute::Stay => return,
-            ReadRoute::ToLeader => {
-                let returns_at = clock::now() + RETURN_DELAY;
+            ReadRoute::ToLeader { .. } => {
+                let caught_up = Return::CaughtUpAt(clock::now());
                 for partition in at_end {
-                    self.returns_at.entry(partition).or_insert(returns_at);
+                    self.returns.entry(partition).or_insert(caught_up);
                 }
             }
             ReadRoute::Away => {}
@@ -177,7 +189,7 @@ impl Redirects {
                 self.sent.retain(|_, sent| sent.at.elapsed() < PAUSE_AFTER_FAILURE);
             }
         }
-        self.charge = service.caller().account.charge((self.sent.len() + self.returns_at.len()) * REDIRECT_BYTES);
+        self.charge = service.caller().account.charge((self.sent.len() + self.returns.len()) * REDIRECT_BYTES);
     }
 
     fn has_failed(&mut self, read: PartitionRead) -> bool {
@@ -198,7 +210,7 @@ impl Redirects {
 
     fn send_to_leader(&mut self, service: &Service, partition: PartitionId) -> Option<i32> {
         let leader = service.monitor().other_leader()?;
-        self.returns_at.insert(partition, clock::now() + RETURN_DELAY);
+        self.returns.insert(partition, Return::SentAt(clock::now()));
         Some(broker_id(leader))
     }
 }

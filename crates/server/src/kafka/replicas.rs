@@ -47,9 +47,13 @@ fn check_list(ids: &[i32], is_known: impl Fn(i32) -> bool) -> Result<u16, KafkaE
 }
 
 /// Checks that each of the lists has `factor` brokers.
-fn check_lists<'a>(brokers: &Brokers, lists: impl Iterator<Item = &'a [i32]>, factor: usize) -> Result<(), KafkaError> {
+fn check_lists<'a>(
+    is_known: impl Fn(i32) -> bool,
+    lists: impl Iterator<Item = &'a [i32]>,
+    factor: usize,
+) -> Result<(), KafkaError> {
     for ids in lists {
-        if usize::from(check_list(ids, |id| brokers.is_known(id))?) != factor {
+        if usize::from(check_list(ids, &is_known)?) != factor {
             return Err(invalid(format!("a partition has {} replicas, and the others have {factor}", ids.len())));
         }
     }
@@ -63,7 +67,8 @@ pub fn check_for_new_topic(service: &Service, assignments: &[ReplicaAssignment])
         return Err(invalid("the assigned partitions must be numbered from 0, without gaps or repetitions"));
     }
     let factor = assignments[0].broker_ids.len();
-    check_lists(&Brokers::for_caller(service, true), assignments.iter().map(|it| &it.broker_ids[..]), factor)?;
+    let brokers = Brokers::for_caller(service, true);
+    check_lists(|id| brokers.is_known(id), assignments.iter().map(|it| &it.broker_ids[..]), factor)?;
     Ok(factor as u16)
 }
 
@@ -79,8 +84,9 @@ pub fn check_for_new_partitions(
         return Err(invalid(format!("there are {} assignments for {added} new partitions", assignments.len())));
     }
     let brokers = Brokers::for_caller(service, true);
-    let factor = brokers.replicas(declared_factor(topic), 0).len();
-    check_lists(&brokers, assignments.iter().map(|it| &it.broker_ids[..]), factor)
+    let current = brokers.replicas(declared_factor(topic), 0);
+    let is_known = |id| brokers.is_known(id) || current.contains(&id);
+    check_lists(is_known, assignments.iter().map(|it| &it.broker_ids[..]), current.len())
 }
 
 /// Handles AlterPartitionReassignments. A reassignment is complete when it is accepted.
@@ -127,12 +133,15 @@ async fn reassign_topic(
         check_list(broker_ids.as_ref().ok_or_else(no_reassignment)?, |id| brokers.is_known(id) || current.contains(&id))
     };
     let results: Vec<_> = asked.iter().map(check).collect();
-    let is_change = |factor: &u16| usize::from(*factor) != current.len();
+    let named: BTreeSet<i32> = asked.iter().map(|it| it.partition).collect();
+    let common_factor = results.first().and_then(|first| first.as_ref().ok());
+    let is_for_all =
+        named.len() == topic.partitions() as usize && results.iter().all(|it| it.as_ref().ok() == common_factor);
+    // A topic without a factor follows the membership, until all its partitions are assigned.
+    let declares = is_for_all && stores_factors(service) && declared_factor(&topic).is_none();
+    let is_change = |factor: &u16| declares || usize::from(*factor) != current.len();
     let Some(factor) = results.iter().flatten().copied().find(is_change) else { return Ok(results) };
 
-    let named: BTreeSet<i32> = asked.iter().map(|it| it.partition).collect();
-    let is_for_all =
-        named.len() == topic.partitions() as usize && results.iter().all(|it| it.as_ref().ok() == Some(&factor));
     let changed = if !stores_factors(service) {
         let level = FeatureLevel::V0_3;
         Err(invalid(format!(

@@ -89,9 +89,12 @@ impl BucketTable {
         }
         let unused = Bucket { unannounced_bytes: 0, unpaid_bytes: 0.0, updated_at: now, bytes_per_s: 0.0 };
         let bucket = self.buckets.entry(key).or_insert(unused);
-        bucket.unpaid_bytes = bucket.unpaid_bytes_at(now) + bytes as f64;
+        let bytes_per_s = bytes_per_s.max(1) as f64;
+        // What a higher quota has allowed must not take longer to pay off under a lower one.
+        let share = (bytes_per_s / bucket.bytes_per_s).min(1.0);
+        bucket.unpaid_bytes = bucket.unpaid_bytes_at(now) * share + bytes as f64;
         bucket.updated_at = now;
-        bucket.bytes_per_s = bytes_per_s.max(1) as f64;
+        bucket.bytes_per_s = bytes_per_s;
         bucket
     }
 
@@ -130,6 +133,7 @@ mod tests {
         assert_eq!(delay_ms(20, 1000, 0), 10_000, "the cleanup keeps a debt");
         assert_eq!(delay_ms(20, 1600, 0), 2500, "a higher quota shortens the wait");
         assert_eq!(delay_ms(100, 1000, 10_500), 500, "a long pause earns only ten seconds");
+        assert_eq!(delay_ms(100, 125, 0), 500, "a lower quota does not lengthen the wait");
     }
 
     #[tokio::test]
