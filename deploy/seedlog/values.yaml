@@ -4,6 +4,9 @@
 # the last nodes from the cluster: docs/guides/kubernetes.md#scale.
 replicaCount: 3
 
+# An upgrade is refused while only some pods are ready. The revision that the error names here overrides that once.
+forceRevision: 0
+
 image:
   repository: seedlog
   # The default is the chart's appVersion.
@@ -83,7 +86,7 @@ backup:
   alertAfter: 1h
   # For a bucket: a Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
   existingSecret: ""
-  # For a bucket: a ConfigMap with ca.crt, the CAs to trust. The image has none.
+  # For a bucket with TLS: a ConfigMap with ca.crt, the CAs to trust. The image has none.
   caConfigMap: ""
   # For a directory: a PersistentVolumeClaim, which is mounted at /backup.
   existingClaim: ""

@@ -52,6 +52,7 @@ seedlog:
       <<: *tls
       fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-cron-job
       backup: { target: "s3://bucket/{month}", existingSecret: aws, caConfigMap: cas, schedule: "@daily", alertAfter: 26h }
+    backups to a bucket without TLS: { insecure: true, backup: { target: "s3://bucket/a", existingSecret: aws } }
     the values of version 0.1: { insecure: true, backup: null, racks: null, service: { externalType: null, singlePort: null } }
     racks: { insecure: true, racks: [eu-1a, "2", "no"] }
     placement:
@@ -98,7 +99,6 @@ seedlog:
     - [{ service: { address: "a.org:1", lb: true, lbDomain: b.org } }, "Set service.address or service.lbDomain"]
     - [{ backup: { target: /backup/a } }, "set backup.existingClaim"]
     - [{ backup: { target: /tmp/a, existingClaim: a } }, "backup.target: Does not match pattern"]
-    - [{ backup: { target: "s3://a/b" } }, "needs backup.caConfigMap"]
     - [{ passwords: true }, "Passwords need TLS"]
     - [{ tls: { existingSecret: a } }, "set gossip.existingSecret to a Secret with gossip.key"]
     - [{ tls: { existingSecret: a, issuerRef: { name: b } }, gossip: { existingSecret: c } }, "not both"]

@@ -71,10 +71,13 @@ class Release:
         self.records.append(record)
         return record
 
-    def upgrade(self, *values: str) -> None:
+    def apply(self, *values: str) -> None:
         # Some tests use external access without TLS.
         values += ("service.insecure=true",)
         run("helm", "upgrade", "--install", "log", ROOT / "deploy/seedlog", "--reuse-values", "--set", ",".join(values))
+
+    def upgrade(self, *values: str) -> None:
+        self.apply(*values)
         self.wait_until_ready()
 
     def scale(self, replicas: int) -> None:

@@ -2,6 +2,9 @@
 
 import re
 
+import pytest
+
+from fixtures import run
 from kube import eventually, get, kubectl
 from producer import producing
 from release import FIRST_POD, ONE_ADDRESS, SERVICE_PER_POD, cluster_nodes, metrics, seedlog
@@ -42,6 +45,25 @@ def test_rolling_restart_adds_a_service_per_pod(tls_release):
     assert original_pods.isdisjoint(pod_uids(tls_release.pods))
     tls_release.assert_log_is_complete()
     tls_release.assert_service_per_pod()
+
+
+def test_an_upgrade_is_refused_while_a_pod_is_down(tls_release):
+    [machine] = [node["metadata"]["name"] for node in get("nodes")["items"]]
+    kubectl("cordon", machine)
+    kubectl("delete", "pod", FIRST_POD)
+    with pytest.raises(RuntimeError, match=f"{FIRST_POD} is not ready") as refusal:
+        tls_release.apply("podAnnotations.change=refused")
+
+    # With the override, Kubernetes does what the check prevents.
+    tls_release.apply("podAnnotations.change=forced", re.search(r"forceRevision=\d+", str(refusal.value))[0])
+    eventually("a second pod is down", lambda: get("pod", tls_release.pods[-1])["status"]["phase"] == "Pending")
+    with pytest.raises(RuntimeError, match="is not ready"):
+        tls_release.apply("podAnnotations.change=refused-again")
+
+    run("helm", "rollback", "log")
+    kubectl("uncordon", machine)
+    tls_release.wait_until_ready()
+    tls_release.assert_log_is_complete()
 
 
 def test_first_pod_rejoins_after_losing_its_volume(tls_release):

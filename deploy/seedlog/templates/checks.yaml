@@ -27,9 +27,6 @@
 {{- if and (hasPrefix "/" $backupTarget) (not .Values.backup.existingClaim) -}}
 {{- fail "A backup to a directory needs a volume: set backup.existingClaim" -}}
 {{- end -}}
-{{- if and (hasPrefix "s3:" $backupTarget) (not .Values.backup.caConfigMap) -}}
-{{- fail "The image trusts no CAs, so a backup to a bucket needs backup.caConfigMap" -}}
-{{- end -}}
 {{- if not (or (include "seedlog.certificate" .) .Values.insecure) -}}
 {{- fail "Without TLS, anyone who reaches a pod can read and delete all data: enable TLS, or set insecure=true" -}}
 {{- end -}}

@@ -23,7 +23,7 @@ pub mod sim;
 pub use error::DiskError;
 pub use reads::ReadCounter;
 pub use real::{RealDisk, fail_too_long_files, file_bytes_max, open_files_max, raise_open_files_max};
-pub use reserve::{ReservingDisk, reserved_bytes};
+pub use reserve::{ReservingDisk, is_reserve_sparse, reserved_bytes};
 pub use sim::SimDisk;
 
 /// How [`Disk::open`] treats an existing or missing file.
@@ -143,6 +143,10 @@ pub trait File: Send + Sync + 'static {
         self.allocate(len)
     }
     fn len(&self) -> io::Result<u64>;
+    /// The part of the length for which the file system holds space. ZFS holds none after [`File::reserve`].
+    fn allocated_bytes(&self) -> io::Result<u64> {
+        self.len()
+    }
     /// Whether `path` still leads to this file. Only the real disk has other programs that remove or replace files.
     fn is_at(&self, _path: &Path) -> io::Result<bool> {
         Ok(true)

@@ -352,6 +352,11 @@ impl File for RealFile {
         Ok(metadata.len())
     }
 
+    fn allocated_bytes(&self) -> io::Result<u64> {
+        let metadata = self.file.metadata().map_err(|error| with_context("length of", &self.path, error))?;
+        Ok(metadata.len().min(std::os::unix::fs::MetadataExt::blocks(&metadata) * 512))
+    }
+
     fn is_at(&self, path: &Path) -> io::Result<bool> {
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         if super::inode::is_certainly_at(&self.file, path) {

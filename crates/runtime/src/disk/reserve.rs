@@ -24,15 +24,25 @@ pub struct ReservingDisk {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     bytes: u64,
-    /// Whether the file has all its bytes. The holder of the lock may change the file.
-    is_filled: Arc<Mutex<bool>>,
+    /// The space that the file holds, if it has its full length. The holder of the lock may change the file.
+    filled_bytes: Arc<Mutex<Option<u64>>>,
     /// The reserve file, kept open so that a probe cannot fail for lack of file descriptors.
     probe_file: Arc<Mutex<Option<Arc<dyn File>>>>,
 }
 
 /// How many bytes a [`ReservingDisk`] holds in `dir` now.
 pub fn reserved_bytes(disk: &dyn Disk, dir: &Path) -> u64 {
-    disk.open(&dir.join(RESERVE_FILE), OpenMode::Read).and_then(|file| file.len()).unwrap_or(0)
+    disk.open(&dir.join(RESERVE_FILE), OpenMode::Read).and_then(|file| file.allocated_bytes()).unwrap_or(0)
+}
+
+/// Whether the file system of `dir` has accepted the reserve without holding space for it.
+pub fn is_reserve_sparse(disk: &dyn Disk, dir: &Path) -> bool {
+    disk.open(&dir.join(RESERVE_FILE), OpenMode::Read).is_ok_and(|file| is_sparse(&*file))
+}
+
+fn is_sparse(file: &dyn File) -> bool {
+    // In this order, a file that grows meanwhile does not look sparse. One that shrinks does so in small steps.
+    matches!((file.len(), file.allocated_bytes()), (Ok(len), Ok(allocated)) if allocated + STEP_BYTES < len / 2)
 }
 
 impl ReservingDisk {
@@ -42,7 +52,7 @@ impl ReservingDisk {
             disk,
             path: dir.join(RESERVE_FILE),
             bytes,
-            is_filled: Arc::default(),
+            filled_bytes: Arc::default(),
             probe_file: Arc::default(),
         }
     }
@@ -54,8 +64,8 @@ impl ReservingDisk {
             |result: &io::Result<T>| result.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull);
         let mut result = operation();
         if is_full(&result) {
-            let mut is_filled = self.is_filled.lock();
-            *is_filled = false;
+            let mut filled_bytes = self.filled_bytes.lock();
+            *filled_bytes = None;
             while is_full(&result)
                 && let Ok(Some(file)) = self.shrink()
             {
@@ -78,7 +88,8 @@ impl ReservingDisk {
         Ok((len > 0).then_some(file))
     }
 
-    fn fill(&self) -> io::Result<()> {
+    /// Returns the space that the file holds afterwards.
+    fn fill(&self) -> io::Result<u64> {
         let mode = if self.disk.exists(&self.path)? { OpenMode::ReadWrite } else { OpenMode::CreateNew };
         let file = self.disk.open(&self.path, mode)?;
         let mut len = file.len()?;
@@ -87,20 +98,24 @@ impl ReservingDisk {
             file.reserve(len)?;
         }
         // An earlier start may have had a larger reserve.
-        file.set_len(self.bytes)
+        file.set_len(self.bytes)?;
+        if is_sparse(&*file) {
+            tracing::warn!("the file system holds no space for {}; see `seedlog doctor`", self.path.display());
+        }
+        file.allocated_bytes()
     }
 }
 
 impl Disk for ReservingDisk {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        let mut is_filled = self.is_filled.lock();
-        let filled = if *is_filled { Ok(()) } else { self.fill() };
-        *is_filled = filled.is_ok();
+        let mut filled_bytes = self.filled_bytes.lock();
+        let filled = filled_bytes.map_or_else(|| self.fill(), Ok);
+        *filled_bytes = filled.as_ref().ok().copied();
 
         let free = self.disk.free_bytes(dir)?;
         let held = || reserved_bytes(&*self.disk, self.path.parent().unwrap_or(dir));
         Ok(match filled {
-            Ok(()) => free.saturating_add(self.bytes),
+            Ok(bytes) => free.saturating_add(bytes),
             // Over a quota, the file system reports space that this process cannot use.
             Err(error) if error.kind() == ErrorKind::StorageFull => held(),
             Err(_) => free.saturating_add(held()),
@@ -118,7 +133,7 @@ impl Disk for ReservingDisk {
         {
             // Another program has removed the file.
             *probe_file = None;
-            *self.is_filled.lock() = false;
+            *self.filled_bytes.lock() = None;
             if let Err(error) = self.fill()
                 && error.kind() == ErrorKind::NotFound
             {

@@ -13,7 +13,7 @@ use seedlog_runtime::clock;
 use seedlog_runtime::disk::file_bytes_max;
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -102,13 +102,27 @@ impl Settings {
     /// If a name does not resolve, or if an address would expose a node without TLS.
     pub async fn listen_addrs(&self) -> Result<ListenAddrs, SettingError> {
         let rpc = HostPort { host: self.bind_addr.value.host.clone(), port: self.rpc_port.value };
-        let rpc = resolve_setting("bind-addr", &rpc, &self.bind_addr.from).await?;
+        let rpc = self.listen_addr("bind-addr", &rpc, &self.bind_addr.from).await?;
         let http = match &self.http_addr.value.0 {
-            Some(http) => Some(resolve_setting("http-addr", http, &self.http_addr.from).await?),
+            Some(http) => Some(self.listen_addr("http-addr", http, &self.http_addr.from).await?),
             None => None,
         };
         self.check_not_exposed(rpc, http)?;
         Ok(ListenAddrs { rpc, http })
+    }
+
+    /// `0.0.0.0` stands for all addresses, so it must include an advertised IPv6 address.
+    async fn listen_addr(
+        &self,
+        name: &'static str,
+        addr: &HostPort,
+        from: &SettingSource,
+    ) -> Result<SocketAddr, SettingError> {
+        let mut addr = resolve_setting(name, addr, from).await?;
+        if addr.ip().is_unspecified() && self.advertise_ip.as_ref().is_some_and(|ip| ip.value.is_ipv6()) {
+            addr.set_ip(Ipv6Addr::UNSPECIFIED.into());
+        }
+        Ok(addr)
     }
 
     /// Without TLS or `--insecure`, a node may listen only on loopback.
@@ -182,7 +196,7 @@ impl Settings {
     async fn configure_gossip(&self, config: &mut Config) -> Result<(), SettingError> {
         let bind = &self.bind_addr.value;
         let from = &self.bind_addr.from;
-        let listen_at = resolve_setting("bind-addr", bind, from).await?;
+        let listen_at = self.listen_addr("bind-addr", bind, from).await?;
         config.gossip_addr = Some(listen_at);
 
         let at = |host: &str, port| HostPort { host: host.to_owned(), port };

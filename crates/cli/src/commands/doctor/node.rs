@@ -79,6 +79,7 @@ impl LocalChecks {
         machine::findings(self.is_network_reachable)
             .into_iter()
             .chain(space)
+            .chain(space::reserve_finding(&self.data_dir))
             .chain(readable)
             .chain(certificates)
             .chain(policy)

@@ -1,9 +1,9 @@
-//! Reports a disk that is full, or that will fill up within a day at the rate of the last hour.
+//! Reports a disk that is full, that will fill up within a day at the rate of the last hour, or that holds no reserve.
 
 use crate::size::Size;
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
-use seedlog_runtime::disk::{Disk as _, RealDisk, reserved_bytes};
+use seedlog_runtime::disk::{Disk as _, RealDisk, is_reserve_sparse, reserved_bytes};
 use seedlog_runtime::{Mutex, clock};
 use std::collections::VecDeque;
 use std::path::Path;
@@ -73,6 +73,14 @@ pub fn findings(dir: &Path, reserve: u64, history: Option<&FreeSpaceHistory>) ->
     // A file system that does not report its free space counts as unlimited.
     let free = free_bytes(dir).ok()?;
     space_finding(free, reserve, history.and_then(FreeSpaceHistory::oldest))
+}
+
+/// Checks that the file system of `dir` holds space for the reserve, with blocking I/O.
+pub fn reserve_finding(dir: &Path) -> Option<Finding> {
+    let what = "the file system holds no space for seedlog.reserve, so the node may be unable to start or to delete \
+                records once another program has filled the disk";
+    let advice = "use ext4 or XFS, or give the data directory a volume or a ZFS reservation of its own";
+    is_reserve_sparse(&RealDisk::new(), dir).then(|| finding("NO_RESERVE", Certainty::Certain, what.to_owned(), advice))
 }
 
 /// Decides whether the free space warrants a finding. `before` is an earlier sample and its age in minutes.

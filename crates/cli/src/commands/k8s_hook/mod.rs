@@ -37,7 +37,7 @@ Examples:
   seedlog k8s-hook --listen 0.0.0.0:8080
   curl -d @request.json http://127.0.0.1:8080/sync      what Metacontroller would get")]
 pub struct HookArgs {
-    /// Address to listen on
+    /// Address to listen on; 0.0.0.0 includes IPv6
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "HOST:PORT")]
     pub listen: String,
 }
@@ -45,7 +45,13 @@ pub struct HookArgs {
 pub async fn run(args: HookArgs) -> Exit {
     let mut signals = Signals::install()?;
     let cannot_listen = |error| Failure::new(format!("cannot listen on {}: {error}", args.listen));
-    let listener = TcpListener::bind(&args.listen).await.map_err(cannot_listen)?;
+    // A pod may have only an IPv6 address, and a machine may lack IPv6.
+    let with_ipv6 = args.listen.strip_prefix("0.0.0.0:").map(|port| format!("[::]:{port}"));
+    let listener = match TcpListener::bind(with_ipv6.as_ref().unwrap_or(&args.listen)).await {
+        Err(_) if with_ipv6.is_some() => TcpListener::bind(&args.listen).await,
+        bound => bound,
+    };
+    let listener = listener.map_err(cannot_listen)?;
     let addr = listener.local_addr().map_err(cannot_listen)?;
     tracing::info!("serving Metacontroller hooks on {addr}");
     let router = Router::new()

@@ -161,7 +161,7 @@ ssize_t pwritev(int file, const struct iovec *parts, int count, off_t at) {
 }
 
 int posix_fallocate(int file, off_t at, off_t count) {
-    return exceeds(file, at + count) ? EDQUOT : ftruncate(file, at + count);
+    return exceeds(file, at + count) ? EDQUOT : syscall(SYS_fallocate, file, 0L, at, count);
 }
 "#;
 
@@ -174,4 +174,19 @@ fn an_exceeded_quota_is_a_full_disk() {
     assert_eq!(append_at(&node, end), 507);
     json_of(&node, &["topic", "trim", "default", &end.to_string(), "--yes"]);
     assert_eq!(append_at(&node, end), 200);
+}
+
+/// As on ZFS, the file only gets longer.
+const SPARSE: &str = "int posix_fallocate(int file, off_t at, off_t count) { return ftruncate(file, at + count); }";
+
+#[test]
+fn a_reserve_without_blocks_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let library = compile(dir.path(), SPARSE);
+    let is_reported = |node: Node| {
+        assert_eq!(append_at(&node, 0), 200);
+        text(&run(&["doctor", "--addr", &node.rpc], b"").stdout).contains("holds no space for seedlog.reserve")
+    };
+    assert!(is_reported(start(&dir, &[("LD_PRELOAD", library.to_str().unwrap())])));
+    assert!(!is_reported(Node::start_with(&[])));
 }

@@ -216,6 +216,21 @@ fn a_node_with_half_of_the_settings_for_tls_is_told_the_others() {
 }
 
 #[test]
+fn all_addresses_include_an_advertised_ipv6_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let all = ["--bind-addr", "0.0.0.0:0", "--http-addr", "0.0.0.0:0", "--insecure", "--advertise-ip", "::1"];
+    let base = ["--data-dir", data.to_str().unwrap(), "--bootstrap-expect", "a", "--node-name", "a"];
+    let node = Node::agent(&[&base[..], &all].concat(), &[]);
+    let port = |addr: &str| addr.rsplit_once(':').unwrap().1.parse::<u16>().unwrap();
+    for host in ["::1", "127.0.0.1"] {
+        for addr in [&node.rpc, &node.http] {
+            std::net::TcpStream::connect((host, port(addr))).unwrap();
+        }
+    }
+}
+
+#[test]
 fn beyond_loopback_it_listens_only_when_told_that_this_is_insecure() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
