@@ -26,9 +26,10 @@ impl DeletedRecords {
     pub fn last_copy(&self, model: &Model) -> Option<LastCopy> {
         let copy = |&(id, offset): &(PartitionId, u64)| {
             let partition = model.partition_by_id(id);
-            (partition.records[&offset].stored_index, offset, &partition.name)
+            let copy = (partition.records[&offset].stored_index, offset, &partition.name);
+            (!partition.is_in_partly_trimmed_frame(offset)).then_some(copy)
         };
-        let record = self.records.iter().map(copy).max();
+        let record = self.records.iter().filter_map(copy).max();
         let record = record
             .map(|(index, offset, name)| LastCopy { index, what: format!("the deleted offset {offset} of {name}") });
         let refused = self.refused_index.map(|index| LastCopy { index, what: "a refused batch".to_owned() });

@@ -160,6 +160,12 @@ impl Model {
 }
 
 impl Partition {
+    /// Whether compaction has merged a trimmed record into a batch that also has later offsets, and so is kept whole.
+    pub fn is_in_partly_trimmed_frame(&self, offset: u64) -> bool {
+        let frame_last_offset = self.layout.frames.range(offset..).next().map_or(0, |(last_offset, _)| *last_offset);
+        !self.is_deleted && self.records[&offset].removal.is_none() && frame_last_offset >= self.start()
+    }
+
     fn frame_bytes(&self) -> u64 {
         self.layout.frames.range(self.start()..).map(|(_, frame)| frame.bytes).sum()
     }

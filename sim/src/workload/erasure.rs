@@ -14,6 +14,7 @@ use seedlog_runtime::clock;
 const ERASER: u32 = 912;
 
 const POLL_EVERY: Duration = Duration::from_millis(100);
+const PATIENCE_MS_MEAN: u64 = 2_000;
 /// Covers two erasures with the longest delay, since the first may have begun just before the last deletion.
 const ERASED_WITHIN: Duration = Duration::from_secs(90);
 
@@ -70,7 +71,9 @@ impl Operator {
 
         while !self.context.is_over() && settings.request_ms_mean > 0 {
             madsim::time::sleep(draw_pause(settings.request_ms_mean, &mut self.context.rng)).await;
-            if self.request().await.is_err() {
+            // An operator who gives up asks again while the first erasure runs, which must not cover later deletions.
+            let patience = draw_pause(PATIENCE_MS_MEAN, &mut self.context.rng);
+            if let Ok(Err(_)) = clock::timeout(patience, self.request()).await {
                 self.caller.fail_over();
             }
         }
