@@ -1,11 +1,21 @@
 //! [`BrokerStatus`]: what the leader's tasks report about their work.
 
 use crate::cleaner::compaction::CompactionStatus;
-use crate::cleaner::erasure::TooFewExtents;
 use crate::cleaner::held_back::HeldBackSpace;
 use seedlog_runtime::{Mutex, watch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// An erasure cannot begin, because the relocated records would take more than half of the extents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "an erasure would need about {needed} extents, and may use only {allowed}; give all nodes more `memory` or, if their \
+     disks are nearly full, more space"
+)]
+pub struct TooFewExtents {
+    pub(crate) needed: u64,
+    pub(crate) allowed: u64,
+}
 
 /// Status information that is not replicated, and therefore available only on the leader.
 #[derive(Default)]

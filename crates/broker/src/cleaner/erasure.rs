@@ -7,24 +7,13 @@
 use crate::cleaner::compaction::Compactor;
 use crate::cleaner::entry_size::usual_entry_bytes;
 use crate::cleaner::relocation::propose_all;
-use crate::status::BrokerStatus;
+use crate::status::{BrokerStatus, TooFewExtents};
 use seedlog_raft::{Node, ProposeError, QuorumDiskRoom};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_state::Command;
 use seedlog_state::cleaner::ErasureChange;
 use seedlog_state::topics::{PartitionState, Topics};
 use std::sync::Arc;
-
-/// An erasure cannot begin, because the relocated records would take more than half of the extents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "an erasure would need about {needed} extents, and may use only {allowed}; give all nodes more `memory` or, if their \
-     disks are nearly full, more space"
-)]
-pub struct TooFewExtents {
-    needed: u64,
-    allowed: u64,
-}
 
 /// Checks that half of the extents stay free after all live records are relocated. Ordinary relocations need them.
 ///
