@@ -95,13 +95,14 @@ pub async fn reassign(
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     let mut response = AlterPartitionReassignmentsResponse::default();
-    if let Err(refused) = handler.check_cluster(Permission::REASSIGN) {
-        (response.error, response.error_message) = handler.report(Some(refused));
-        return response;
-    }
+    let refusal = handler.check_cluster(Permission::REASSIGN).err();
+    (response.error, response.error_message) = handler.report(refusal.clone());
 
     for ByTopic { name, partitions } in request.topics {
-        let reassigned = reassign_topic(handler, &name, &partitions).await;
+        let reassigned = match &refusal {
+            Some(refusal) => Err(refusal.clone()),
+            None => reassign_topic(handler, &name, &partitions).await,
+        };
         let results = reassigned.unwrap_or_else(|error| vec![Err(error); partitions.len()]);
         let report = |(asked, result): (&NewReplicas, Result<u16, KafkaError>)| {
             let (error, error_message) = handler.report(result.err().map(KafkaError::for_controller_api));
