@@ -35,9 +35,9 @@ fn schema_response(id: usize) -> Value {
 }
 
 fn registry_response(path: &str) -> Value {
-    match path.split('/').collect::<Vec<_>>()[1..] {
+    match path.split('?').next().unwrap().split('/').collect::<Vec<_>>()[1..] {
         ["schemas", "ids", id] => schema_response(id.parse().unwrap()),
-        ["schemas", "ids", id, "versions?deleted=true"] => {
+        ["schemas", "ids", id, "versions"] => {
             let (subjects, ..) = SCHEMAS[id.parse::<usize>().unwrap() - 1];
             subjects.iter().map(|subject| json!({ "subject": subject, "version": 1 })).collect()
         }
@@ -88,7 +88,7 @@ async fn no_route_shows_a_schema_of_other_topics_even_if_it_is_cached() {
 
     let visible = SCHEMAS.iter().filter(|(.., is_visible)| *is_visible).count();
     assert_eq!(root.must("consume -t orders --decode").matches("severance").count(), SCHEMAS.len() - visible);
-    assert!(paths.try_iter().all(|path| !path.contains("deleted=true")), "root needs no subjects");
+    assert!(paths.try_iter().all(|path| !path.contains("/versions?")), "root needs no subjects");
     assert_eq!(user("manager").must("consume -t orders --decode").matches("severance").count(), 3);
 
     let channel = certs.dialer("shop").channel(&node.rpc).unwrap();
