@@ -137,7 +137,7 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
                 cluster.program = program
 
             with operator.mirroring():
-                assert "5 of 6" in cluster.seedlog("status").decode()
+                assert "6 of 7" in cluster.seedlog("status").decode()
                 events_before_raise = read_updates(cluster, "events")
                 backup_before_raise = cluster.directory / "before-raise"
                 cluster.seedlog("backup", "create", backup_before_raise)
