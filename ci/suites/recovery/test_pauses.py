@@ -127,7 +127,8 @@ def test_a_leave_that_has_waited_in_a_paused_follower_is_not_carried_out():
         follower = next(node for node in cluster.nodes if node is not leader)
 
         with connect(follower) as member:
-            member.sendall(join_request(1000))
+            # The member sends no SyncGroup, so it stays only for this long.
+            member.sendall(join_request(30_000))
             joined = after(read_response(member), "range")
             # The only member is the group's leader, whose id comes first.
             member_id = joined[2 : 2 + int.from_bytes(joined[:2])].decode()
