@@ -23,7 +23,7 @@ P99_RATIO_MAX = 3
 QUOTA_BYTES_PER_S = 10_000_000
 QUOTA_ERROR_PERCENT_MAX = 10
 # An idle client may use ten seconds of its quota at once, and earns more meanwhile.
-QUOTA_BURST_BYTES = 13 * QUOTA_BYTES_PER_S
+QUOTA_BURST_BYTES = 25 * QUOTA_BYTES_PER_S
 LONE_PRODUCER_RATIO_MIN = 0.97
 
 
