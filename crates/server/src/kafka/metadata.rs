@@ -170,7 +170,8 @@ fn describe_topic(handler: &Handler, found: NamedTopic, brokers: &Brokers, has_o
     let describe_partition = |number: u32| {
         let replicas = brokers.replicas(factor, number);
         let (in_sync_replicas, offline_replicas) = replicas.iter().partition(|id| brokers.is_listed(**id));
-        let (partition, leader_id) = (number.cast_signed(), brokers.leader_id);
+        let partition = number.cast_signed();
+        let leader_id = brokers.leader_id;
         PartitionMetadata { partition, leader_id, replicas, in_sync_replicas, offline_replicas, ..Default::default() }
     };
     let mut described = TopicMetadata {

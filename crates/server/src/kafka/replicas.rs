@@ -126,7 +126,8 @@ async fn reassign_topic(
     let current = brokers.replicas(declared_factor(&topic), 0);
 
     let check = |NewReplicas { partition, broker_ids }: &NewReplicas| {
-        let (partition, partitions) = (partition.cast_unsigned(), topic.partitions());
+        let partition = partition.cast_unsigned();
+        let partitions = topic.partitions();
         if partition >= partitions {
             return Err(ApiError::UnknownPartition { name: name.to_owned(), partition, partitions }.into());
         }

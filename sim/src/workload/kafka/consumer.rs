@@ -150,7 +150,8 @@ impl Consumer {
 
     /// A consumer that has caught up must not depend on a follower, unless that may be in its rack.
     fn check_sent_back(&mut self, nth: usize, called_ns: u64, preferred_replica: i32, end: u64) {
-        let (world, node) = (&self.context.world, self.session.caller.node());
+        let world = &self.context.world;
+        let node = self.session.caller.node();
         let has_no_rack = world.agent(node).is_some_and(|agent| agent.node().monitor().rack().is_none());
         let must_send_back = has_no_rack && world.is_follower(node) && !self.session.uses_old_versions;
         let FetchPosition { place, next, caught_up_ns, .. } = self.positions[nth];
