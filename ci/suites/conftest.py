@@ -1,5 +1,6 @@
 """Options, fixtures and rules that apply to all suites."""
 
+import os
 import signal
 
 import pytest
@@ -18,6 +19,8 @@ def pytest_addoption(parser):
 def pytest_configure():
     # A step that reaches its time limit gets SIGTERM. Treat it like Ctrl-C, so that the fixtures clean up.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # No test may reach the cluster of a developer's connection profile.
+    os.environ["SEEDLOG_PROFILE"] = "none"
 
 
 def fail_if_skipped(report):

@@ -56,6 +56,7 @@ def test_only_the_dialog_writes_a_record(ui, node, topic):
     ui.fill("Headers", "source=a=b")
     ui.screenshot("dialog-write")
     ui.button("Write record").click()
+    ui.page.locator(".toast a").click()
     expect(ui.content).to_have_text("paid")
     expect(ui.button("a=b")).to_be_visible()
     assert record_count(node, topic) == 31

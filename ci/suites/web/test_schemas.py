@@ -55,7 +55,7 @@ def encoded(data: bytes) -> str:
 def test_one_search_finds_an_order_in_all_encodings_and_versions(ui):
     ui.open("topics/orders")
     for match, text in [
-        ("Field equals", f"id = {FIRST_ID + WANTED}"),
+        ("Fields match", f"id = {FIRST_ID + WANTED}"),
         ("Key equals", f"order-{WANTED}"),
         ("Contains", str(FIRST_ID + WANTED)),
     ]:
@@ -65,7 +65,7 @@ def test_one_search_finds_an_order_in_all_encodings_and_versions(ui):
         expect(ui.coverage).to_contain_text(text)
         for name in ENCODINGS:
             expect(ui.values.filter(has=ui.page.get_by_text(name, exact=True))).to_have_count(2)
-    expect(ui.main).to_contain_text("Could not decode 1 record that may match: cannot get schema 9999")
+    expect(ui.main).to_contain_text("Could not decode 1 record that may match, first at offset 2000 of partition 0")
     ui.screenshot("schemas-search")
 
     for name, in_schema in {"Avro": '"decimal"', "Protobuf": "repeated string skus", "JSON Schema": '"$ref"'}.items():

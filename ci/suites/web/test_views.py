@@ -112,7 +112,7 @@ def test_failed_nodes_and_stale_data_are_marked(connect):
         follower = next(node for node in cluster.nodes if node is not leader)
         ui = connect(f"http://{leader.http_address}")
         ui.open("nodes")
-        expect(ui.page.get_by_text("No failure reported")).to_be_visible()
+        expect(ui.page.get_by_text("Cluster healthy")).to_be_visible()
         follower.kill()
         expect(ui.rows.filter(has_text=follower.name)).to_contain_text("Unreachable")
         ui.screenshot("node-killed")

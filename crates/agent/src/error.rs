@@ -1,6 +1,7 @@
 //! [`StartError`]: why a node did not start.
 
 use crate::config::{BadConfig, Config};
+use seedlog_runtime::text::shell_word;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ pub enum StartError {
     Config(#[from] BadConfig),
     #[error("data directory: {0}")]
     DataDir(#[from] seedlog_log::OpenError),
-    #[error("{dir} is a backup, not a data directory: `seedlog backup restore {dir} DIR` creates one from it")]
+    #[error("{dir} is a backup, not a data directory: `seedlog backup restore {} DIR` creates one from it", shell_word(dir.display()))]
     Backup { dir: PathBuf },
     #[error("cannot listen on {addr} for {what}: {error}{}", hint(error))]
     Listen { what: &'static str, addr: SocketAddr, error: io::Error },

@@ -42,7 +42,6 @@ async fn reload_on_change(mut kept: supervisor::KeptState<(WatchedFiles, PathBuf
     }
 }
 
-fn parse(path: &Path, contents: &[Vec<u8>]) -> Result<Keys, BadKeyFile> {
-    Keys::parse(&String::from_utf8_lossy(&contents.concat()))
-        .map_err(|error| BadKeyFile::Keys { path: path.to_owned(), error })
+fn parse(path: &Path, contents: &[String]) -> Result<Keys, BadKeyFile> {
+    Keys::parse(&contents.concat()).map_err(|error| BadKeyFile::Keys { path: path.to_owned(), error })
 }

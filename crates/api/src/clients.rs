@@ -1,4 +1,4 @@
-//! Compares the results of `ListClients`, in the same way on the server and in the CLI.
+//! Compares the results of `ListClients`.
 
 use crate::v1::{ClientUsage, Share};
 

@@ -1,5 +1,5 @@
 //! The generated code of the public API `log.v1` and of the peers' `raft.v1`, the conversion of records, and the
-//! table of all errors.
+//! table of all errors. It also has the rules by which nodes and the CLI read a response alike, such as [`health`].
 
 mod bookmark;
 mod clients;
@@ -9,6 +9,7 @@ mod declare;
 mod details;
 mod error;
 mod group;
+pub mod health;
 mod record;
 mod topic;
 mod topic_limits;

@@ -33,7 +33,7 @@ impl Acl {
     pub async fn open(disk: Arc<dyn Disk>, files: PolicyFiles) -> Result<Acl, BadFile> {
         let paths = vec![files.model.clone(), files.policy.clone()];
         let (watched, read) = WatchedFiles::open(disk, paths).await?;
-        let [model, policy] = decode_files(read);
+        let [model, policy] = model_and_policy(read);
         let acl = seedlog_runtime::blocking(move || Acl::new(&model, &policy)).await;
         let acl = acl.map_err(|error| files.error_with_path(error))?;
         files.log_slips(&acl);
@@ -64,7 +64,7 @@ async fn reload_on_change(mut kept: KeptState<(WeakAcl, PolicyFiles, WatchedFile
 
         let replaced = match read {
             Ok(read) => {
-                let [model, policy] = decode_files(read);
+                let [model, policy] = model_and_policy(read);
                 let replaced = seedlog_runtime::blocking(move || acl.replace(&model, &policy).map(|()| acl)).await;
                 replaced.map(|acl| files.log_slips(&acl)).map_err(|error| files.error_with_path(error))
             }
@@ -82,11 +82,8 @@ async fn reload_on_change(mut kept: KeptState<(WeakAcl, PolicyFiles, WatchedFile
     }
 }
 
-/// Decodes the contents of the model file and the policy file. Invalid UTF-8 becomes U+FFFD, which no name contains. So
-/// it matches nothing, or is reported as an error.
-fn decode_files(read: Vec<Vec<u8>>) -> [String; 2] {
-    let files: [Vec<u8>; 2] = read.try_into().expect("two files were read");
-    files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+fn model_and_policy(read: Vec<String>) -> [String; 2] {
+    read.try_into().expect("two files were read")
 }
 
 #[cfg(test)]

@@ -8,8 +8,10 @@ pub struct PolicyLine {
     pub values: Vec<String>,
 }
 
+/// A spreadsheet saves an empty row as commas, and quotes a comment that has a comma.
 pub fn has_content(line: &str) -> bool {
-    !line.trim().is_empty() && !line.trim().starts_with('#')
+    let start = line.trim_start_matches(|character: char| character == ',' || character.is_whitespace());
+    !start.is_empty() && !line.trim_start().trim_start_matches('"').starts_with('#')
 }
 
 /// The values of a line, separated by commas. A value in quotes may contain commas.

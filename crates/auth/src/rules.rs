@@ -12,12 +12,15 @@ use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, resource_of};
 use crate::roles::Roles;
 use crate::slips::{PolicySlip, find_slips};
 use seedlog_runtime::blocking_in_place;
+use seedlog_runtime::text::check_decoded;
 use seedlog_state::access::ResourceType;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A check that evaluates more rules than this, because the index cannot rule them out, leaves the runtime's threads.
 const INLINE_RULES_MAX: usize = 8;
+/// An error quotes at most this much of a line.
+const QUOTED_CHARS_MAX: usize = 200;
 
 /// Why a model or a policy cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,7 +67,12 @@ impl Rules {
         for (index, text) in policy.lines().enumerate().filter(|(_, text)| has_content(text)) {
             let mut values = split_values(text);
             let kind = values.remove(0);
-            let bad = |why| BadPolicy::Rule { line: index + 1, text: text.to_owned(), why };
+            // A spreadsheet pads each row to the longest.
+            let wanted = if kind == "p" { model.variables.rule.len() } else { 2 };
+            while values.len() > wanted && values.pop_if(|value| value.is_empty()).is_some() {}
+
+            let bad = |why| BadPolicy::Rule { line: index + 1, text: format!("{text:.QUOTED_CHARS_MAX$}"), why };
+            check_decoded(text).map_err(|error| bad(error.to_string()))?;
             check_line(&model, &kind, &values).map_err(bad)?;
 
             let line = PolicyLine { number: index + 1, text: text.trim().to_owned(), values };
@@ -172,6 +180,7 @@ fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String
         "p" => check_rule(model, values),
         "g" if model.has_roles && values.len() == 2 => Ok(()),
         "g" if model.has_roles => Err("a role is a line such as: g, ann, operator".to_owned()),
+        _ if kind.contains([';', '\t']) => Err("its values must be separated by commas".to_owned()),
         _ => Err("it must begin with `p`, or with `g` if the model defines roles".to_owned()),
     }
 }

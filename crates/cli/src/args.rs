@@ -6,8 +6,8 @@ use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 /// The top-level help fits on one screen. The help of each command lists the global options.
-const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\n{subcommands}{after-help}";
-const AFTER_HELP: &str = "Try `seedlog dev`. Options: `seedlog COMMAND --help`. Exit codes: `seedlog man`.";
+const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\n{subcommands}\n\
+                        Try `seedlog dev`. Options: `seedlog COMMAND --help`. Exit codes: `seedlog man`.";
 
 /// The end of the man page.
 pub const MANUAL: &str = "\
@@ -40,7 +40,7 @@ Exit codes:
 
 /// A small, durable, Kafka-compatible broker: a replicated commit log
 #[derive(Debug, Parser)]
-#[command(name = "seedlog", version = env!("SEEDLOG_VERSION"), after_help = AFTER_HELP)]
+#[command(name = "seedlog", version = env!("SEEDLOG_VERSION"))]
 #[command(max_term_width = 100, help_template = TEMPLATE)]
 pub struct Cli {
     #[command(subcommand)]
@@ -49,6 +49,10 @@ pub struct Cli {
     /// Output format for results on stdout
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Output,
+
+    /// Connection profile, or `none` [default: the one chosen with `seedlog profile use`]
+    #[arg(long, global = true, env = "SEEDLOG_PROFILE", value_name = "NAME")]
+    pub profile: Option<String>,
 
     /// Log filter for stderr, e.g. `info` or `seedlog_raft=debug` [default: warn; agent, mirror, k8s-hook: info]
     #[arg(long, global = true, env = "SEEDLOG_LOG", value_name = "FILTER")]
@@ -111,6 +115,9 @@ pub enum Command {
     Mirror(crate::commands::mirror::MirrorArgs),
     /// Create and show certificates, keys and policy files
     Certs(crate::commands::certs::CertsArgs),
+    /// Save and choose the addresses and credentials of clusters
+    #[command(subcommand)]
+    Profile(crate::commands::profile::ProfileCommand),
     /// Measure produce and consume throughput and latency
     Bench(crate::commands::bench::args::BenchArgs),
     /// Serve the Metacontroller hooks that create a Kubernetes service for each pod
@@ -143,6 +150,8 @@ pub enum TopicCommand {
     /// Delete all records, and keep the topic
     #[command(aliases = ["purge", "truncate"])]
     Empty(crate::commands::topic::delete::EmptyArgs),
+    /// Delete one key from a compacted topic
+    DeleteKey(crate::commands::topic::delete_key::DeleteKeyArgs),
     /// Reject writes from producers that have been replaced
     Fence(crate::commands::topic::settings::FenceArgs),
     /// Delete a topic with all its records

@@ -7,7 +7,7 @@ use crate::moment::Age;
 use clap::Args;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use seedlog_client::{BadAddress, Client, Cluster, ClusterOptions, Dialer, GetServersResponse, Options, Server};
+use seedlog_client::{BadAddress, Client, Cluster, ClusterOptions, Dialer, GetServersResponse, Options};
 use seedlog_runtime::{Task, clock};
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -58,10 +58,13 @@ pub struct ClusterConnection {
     pub timeout: Option<Age>,
 }
 
-/// Reads the address of a node. The port may be missing, and the address may be a URL.
+/// Reads the address of a node. The port may be missing, and a scheme such as `http://` or `PLAINTEXT://` is ignored.
 pub fn server_addr(given: &str) -> Result<String, String> {
-    let bare = given.trim();
-    let bare = bare.strip_prefix("http://").or_else(|| bare.strip_prefix("https://")).unwrap_or(bare);
+    const SCHEMES: [&str; 6] = ["http", "https", "plaintext", "ssl", "sasl_plaintext", "sasl_ssl"];
+    let bare = match given.trim().split_once("://") {
+        Some((scheme, bare)) if SCHEMES.contains(&&*scheme.to_ascii_lowercase()) => bare,
+        _ => given.trim(),
+    };
     let bare = bare.strip_suffix('/').unwrap_or(bare);
     let with_port = || format!("{bare}:{RPC_PORT}").parse::<HostPort>();
     let parsed = bare.parse::<HostPort>().or_else(|_| with_port());
@@ -83,25 +86,13 @@ pub struct RespondingNode {
 
 impl RespondingNode {
     fn is_ready(&self) -> bool {
-        own_entry(&self.members).is_some_and(|own| own.not_ready.is_empty())
+        self.members.own_entry().is_some_and(|own| own.not_ready.is_empty())
     }
 }
 
 /// A client of the node at `addr`. It connects at its first call.
 pub fn client(addr: &str, dialer: &Dialer) -> Result<Client, BadAddress> {
     Client::connect_with(addr, Options { dialer: dialer.clone(), ..Options::default() })
-}
-
-/// Whether this entry of a member list describes the node that sent the list. Only that entry has details such as the
-/// version and the term.
-pub fn is_own(server: &Server) -> bool {
-    !server.version.is_empty()
-}
-
-/// The entry in which the responding node describes itself.
-pub fn own_entry(response: &GetServersResponse) -> Option<&Server> {
-    // A node that knows that it was removed describes itself among the non-members.
-    response.servers.iter().chain(&response.non_members).find(|server| is_own(server))
 }
 
 /// Asks all nodes at `--addr`, and returns the first that is ready, or else the first that responds.
@@ -149,7 +140,7 @@ pub fn warn_if_slow(warning: String) -> Task<()> {
 pub async fn most_current_node(connection: &Connection) -> Result<RespondingNode, Failure> {
     let mut found = responding_nodes(connection).await?;
     check_one_cluster(&found)?;
-    found.sort_by_key(|one| Reverse(own_entry(&one.members).map(|own| own.applied_index)));
+    found.sort_by_key(|one| Reverse(one.members.own_entry().map(|own| own.applied_index)));
     Ok(found.remove(0))
 }
 
@@ -157,7 +148,7 @@ pub async fn most_current_node(connection: &Connection) -> Result<RespondingNode
 /// If the nodes belong to several clusters.
 pub fn check_one_cluster(found: &[RespondingNode]) -> Result<(), Failure> {
     let clusters: Vec<_> =
-        found.iter().filter_map(|one| Some((&one.addr, &own_entry(&one.members)?.cluster_id))).collect();
+        found.iter().filter_map(|one| Some((&one.addr, &one.members.own_entry()?.cluster_id))).collect();
     if clusters.iter().all(|(_, id)| *id == clusters[0].1) {
         return Ok(());
     }
@@ -198,7 +189,7 @@ pub async fn responding_nodes(connection: &Connection) -> Result<Vec<RespondingN
 
 async fn ask_for_members(addr: String, client: Client) -> Result<RespondingNode, Failure> {
     let members = client.members().await.map_err(|error| Failure::call(&addr, error))?;
-    let cluster_id = own_entry(&members).map(|own| &*own.cluster_id);
+    let cluster_id = members.own_entry().map(|own| &*own.cluster_id);
     let client = client.of_cluster(cluster_id);
     Ok(RespondingNode { addr, client, members })
 }
@@ -231,7 +222,7 @@ pub async fn cluster_of(found: RespondingNode, connection: &ClusterConnection) -
     let leader_timeout = if timeout.is_some() { call_timeout } else { call_timeout.max(LEADER_TIMEOUT) };
     let deadline = clock::now() + leader_timeout;
     if leader_timeout > WARNING_DELAY && cluster.ready(WARNING_DELAY).await.is_err() {
-        let not_ready = own_entry(&members).map(|own| &own.not_ready).filter(|why| !why.is_empty());
+        let not_ready = members.own_entry().map(|own| &own.not_ready).filter(|why| !why.is_empty());
         let why = not_ready.map(|why| format!("; {addr} is not ready: {why}")).unwrap_or_default();
         tracing::warn!("waiting for a leader{why}");
     }
@@ -252,6 +243,7 @@ mod tests {
             ("10.0.0.1:8410", "10.0.0.1:8410"),
             ("http://node-1:8400/", "node-1:8400"),
             ("https://node-1", "node-1:8400"),
+            ("PLAINTEXT://node-1:9092", "node-1:9092"),
             ("[::1]", "[::1]:8400"),
         ] {
             assert_eq!(server_addr(given).as_deref(), Ok(wanted), "{given}");

@@ -27,12 +27,12 @@ pub struct Credentials {
 
     /// Log in as this user; needs --tls-ca, and takes precedence over a client certificate
     #[arg(long, env = "SEEDLOG_USER", value_name = "NAME", help_heading = "Login")]
-    user: Option<String>,
+    pub user: Option<String>,
 
     /// File with the user's password [default: the variable SEEDLOG_PASSWORD, or a prompt]
     #[arg(long, env = "SEEDLOG_PASSWORD_FILE", value_name = "FILE", value_hint = ValueHint::FilePath,
           help_heading = "Login")]
-    password_file: Option<PathBuf>,
+    pub password_file: Option<PathBuf>,
 
     /// The password is read only once, because it may come from a prompt or a pipe.
     #[arg(skip)]
@@ -58,8 +58,17 @@ impl Credentials {
         let dialer = self.dialer_without_login()?;
         let login = self.login.get_or_init(|| LOGIN.read(self.user.as_deref(), self.password_file.as_deref()));
         let Some(login) = login.clone()? else { return Ok(dialer) };
-        dialer.check_protects_passwords().map_err(|error| Failure::usage(format!("{error}: see --tls-ca")))?;
+        check_protects_passwords(&dialer)?;
         Ok(dialer.with_login(login))
+    }
+
+    /// As [`Credentials::dialer`], but asks for no password.
+    pub fn check_without_password(&self) -> Result<(), Failure> {
+        let dialer = self.dialer_without_login()?;
+        if LOGIN.check_user(self.user.as_deref(), self.password_file.as_deref())?.is_some() {
+            check_protects_passwords(&dialer)?;
+        }
+        Ok(())
     }
 
     fn dialer_without_login(&self) -> Result<Dialer, Failure> {
@@ -79,4 +88,8 @@ impl Credentials {
         let tls = ClientTls::load(ClientFiles { ca: ca.clone(), own });
         tls.map(Dialer::with_tls).map_err(|error| Failure::usage(format!("TLS: {error}")))
     }
+}
+
+fn check_protects_passwords(dialer: &Dialer) -> Result<(), Failure> {
+    dialer.check_protects_passwords().map_err(|error| Failure::usage(format!("{error}: see --tls-ca")))
 }

@@ -1,7 +1,6 @@
 //! The entry point of the `seedlog` program: parses the command line (`args.rs`), sets up logging, and dispatches to a
 //! module in `commands/`. Results go to stdout, everything else to stderr.
 
-mod access_drift;
 mod args;
 #[cfg(target_os = "linux")]
 mod closed_streams;
@@ -25,6 +24,7 @@ mod own_trace;
 mod password;
 mod permissions;
 mod printable;
+mod profiles;
 mod progress;
 mod question;
 #[cfg(test)]
@@ -33,6 +33,7 @@ mod runtime;
 mod signals;
 mod size;
 mod stopped;
+mod survey;
 mod table;
 mod tls_mark;
 
@@ -40,19 +41,24 @@ use args::{
     AclCommand, BackupCommand, Cli, ClientCommand, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand,
     QuotaCommand, TopicCommand, TransactionCommand, UserCommand,
 };
+use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use commands::{
     acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
-    mirror, node, produce, quota, status, topic, transaction, user,
+    mirror, node, produce, profile, quota, status, topic, transaction, user,
 };
-use failure::Exit;
+use failure::{Exit, Failure};
 use logs::{Logs, print_message};
+use profiles::ProfiledCommand;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     host_names::look_up_without_modules();
-    let matches = args::command().try_get_matches().unwrap_or_else(|error| other_tools::with_hint(error).exit());
+    let matches = match parse_command_line() {
+        Ok(matches) => matches,
+        Err(failure) => return report(failure),
+    };
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let is_service = matches!(cli.command, Command::Agent(_) | Command::Mirror(_) | Command::K8sHook(_));
     let logs = match Logs::start(cli.log.as_deref().unwrap_or_default(), cli.log_format, is_service) {
@@ -74,10 +80,37 @@ fn main() -> ExitCode {
 
     let result = run(cli, &matches, logs);
     logs::flush();
-    result.unwrap_or_else(|failure| {
-        print_message("ERROR", format_args!("seedlog: {failure}"));
-        ExitCode::from(failure.exit_code())
-    })
+    result.unwrap_or_else(report)
+}
+
+fn report(failure: Failure) -> ExitCode {
+    print_message("ERROR", format_args!("seedlog: {failure}"));
+    ExitCode::from(failure.exit_code())
+}
+
+fn parse_command_line() -> Result<ArgMatches, Failure> {
+    let mut command = args::command();
+    let given = command.try_get_matches_from_mut(std::env::args_os()).unwrap_or_else(|error| exit_with(error));
+    let ProfiledCommand { matches, cluster } = profiles::apply(&command, given)?;
+    cluster.into_iter().for_each(question::name_cluster);
+    Ok(matches)
+}
+
+/// clap quotes a wrong argument as it is, however long it is and whatever characters it has.
+fn exit_with(mut error: clap::Error) -> ! {
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg, ContextKind::InvalidSubcommand] {
+        if let Some(ContextValue::String(given)) = error.get(kind) {
+            error.insert(kind, ContextValue::String(printable::line(given)));
+        }
+    }
+    let error = other_tools::with_hint(error);
+    let message = error.to_string();
+    let printable = printable::lines(printable::shortened(&message));
+    if !error.use_stderr() || printable == message {
+        error.exit();
+    }
+    eprint!("{printable}");
+    std::process::exit(error.exit_code())
 }
 
 fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
@@ -120,6 +153,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Topic(TopicCommand::Defaults(args)) => runtime::run(topic::defaults::run(args, format)),
         Command::Topic(TopicCommand::Trim(args)) => runtime::run(topic::delete::trim(args, format)),
         Command::Topic(TopicCommand::Empty(args)) => runtime::run(topic::delete::empty(args, format)),
+        Command::Topic(TopicCommand::DeleteKey(args)) => runtime::run(topic::delete_key::run(args, format)),
         Command::Topic(TopicCommand::Consume(args)) => runtime::run(consume::run(*args, format)),
         Command::Topic(TopicCommand::Produce(args)) => runtime::run(produce::run(args.into_produce(), format)),
         Command::Topic(TopicCommand::Fence(args)) => runtime::run(topic::settings::fence(args, format)),
@@ -144,6 +178,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Completions(args) => completions::completions(args, args::command()),
         Command::Man(args) => completions::man(args, args::command().after_help(args::MANUAL)),
         Command::Certs(args) => certs::run(args, format),
+        Command::Profile(command) => profile::run(command, format),
         Command::K8sHook(args) => runtime::run_on_one_thread(k8s_hook::run(args)),
         Command::Bench(args) => runtime::run(bench::run(args, format)),
     }

@@ -1,5 +1,7 @@
 //! Reads and prints points in time (`2026-11-24T10:00:00Z`, `@1764000000`, `-1h`) and durations (`7d`, `1h30m`).
 
+use jiff::civil::DateTime;
+use jiff::fmt::{rfc2822, strtime};
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use std::str::FromStr;
 
@@ -15,27 +17,53 @@ pub enum Moment {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "expected a timestamp with a time zone such as 2026-11-24T10:00:00Z or 2026-11-24T10:00:00+01:00, @SECONDS since \
-     1970, or a time before now such as -1h"
-)]
-pub struct BadMoment;
+pub enum BadMoment {
+    #[error(
+        "expected a timestamp with a time zone such as 2026-11-24T10:00:00Z or 2026-11-24T10:00:00+01:00, @SECONDS \
+         since 1970, or a time before now such as -1h"
+    )]
+    Syntax,
+    #[error("the time zone is missing; write {0}Z for UTC, or an offset as in {0}+01:00")]
+    NoZone(DateTime),
+}
 
 impl FromStr for Moment {
     type Err = BadMoment;
 
     fn from_str(given: &str) -> Result<Moment, BadMoment> {
+        let given = given.trim();
         if let Some(seconds) = given.strip_prefix('@') {
-            let since: i64 = seconds.parse().map_err(|_| BadMoment)?;
+            let since: i64 = seconds.parse().map_err(|_| BadMoment::Syntax)?;
             // Read a number this large as milliseconds, because in seconds it would be after the year 5000.
             let is_in_ms = since.unsigned_abs() >= 100_000_000_000;
-            return since.checked_mul(if is_in_ms { 1 } else { 1000 }).map(Moment::At).ok_or(BadMoment);
+            return since.checked_mul(if is_in_ms { 1 } else { 1000 }).map(Moment::At).ok_or(BadMoment::Syntax);
         }
         if let Some(ago) = given.strip_prefix('-') {
-            let Age(ms) = ago.parse().map_err(|_| BadMoment)?;
-            return i64::try_from(ms).map(Moment::Ago).map_err(|_| BadMoment);
+            let Age(ms) = ago.parse().map_err(|_| BadMoment::Syntax)?;
+            return i64::try_from(ms).map(Moment::Ago).map_err(|_| BadMoment::Syntax);
         }
-        given.parse().map(|at: Timestamp| Moment::At(at.as_millisecond())).map_err(|_| BadMoment)
+        match parse_timestamp(given) {
+            Some(at) => Ok(Moment::At(at.as_millisecond())),
+            None => Err(given.parse().map_or(BadMoment::Syntax, BadMoment::NoZone)),
+        }
+    }
+}
+
+/// Reads RFC 3339, also with a space before the zone, and the forms of `date`, `date -R` and `git log`.
+fn parse_timestamp(given: &str) -> Option<Timestamp> {
+    let text = given.replace(" UTC", " +0000").replace(" GMT", " +0000");
+    let in_format = |format| strtime::parse(format, &text).and_then(|parsed| parsed.to_timestamp()).ok();
+    let rfc_3339 = text.replace(" +", "+").replace(" -", "-").parse().ok();
+    rfc_3339
+        .or_else(|| rfc2822::parse(&text).ok().map(|zoned| zoned.timestamp()))
+        .or_else(|| ["%a %b %e %T %z %Y", "%a %b %e %T %Y %z"].into_iter().find_map(in_format))
+}
+
+/// The error for a position that is neither a time nor one of the `others`.
+pub fn explain_refusal(given: &str, others: &str) -> String {
+    match given.parse::<Moment>() {
+        Err(no_zone @ BadMoment::NoZone(_)) => no_zone.to_string(),
+        _ => format!("expected {others}, or a time (2026-11-24T10:00:00Z, @1764000000, -1h)"),
     }
 }
 
@@ -54,8 +82,12 @@ impl Moment {
 pub struct Age(pub u64);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected {}", Age::EXPECTED)]
-pub struct BadAge;
+pub enum BadAge {
+    #[error("expected {}", Age::EXPECTED)]
+    Syntax,
+    #[error("months and years differ in length; use days, such as 30d or 365d, or a small `m` for minutes")]
+    CalendarUnit,
+}
 
 impl Age {
     pub const EXPECTED: &str = "a number of weeks, days, hours, minutes or seconds, such as 7d, 12h or 1h30m";
@@ -67,12 +99,26 @@ impl FromStr for Age {
     fn from_str(given: &str) -> Result<Age, BadAge> {
         // jiff also reads signs, `ago` and ISO 8601. These are refused to keep the format simple. It takes a
         // comma for a decimal point, so `1,000h` would be one hour.
-        if !given.starts_with(|c: char| c.is_ascii_digit()) || given.ends_with("ago") || given.contains(',') {
-            return Err(BadAge);
+        let text = given.trim().to_ascii_lowercase();
+        if !text.starts_with(|c: char| c.is_ascii_digit()) || text.ends_with("ago") || text.contains(',') {
+            return Err(BadAge::Syntax);
         }
-        let span: Span = given.parse().map_err(|_| BadAge)?;
-        let duration = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| BadAge)?;
-        u64::try_from(duration.as_millis()).map(Age).map_err(|_| BadAge)
+        // jiff takes fractions only of hours and smaller units.
+        let (amount, unit) = text.split_at(text.trim_end_matches(char::is_alphabetic).len());
+        let (text, factor) = match unit {
+            "d" | "day" | "days" if amount.trim().parse::<f64>().is_ok() => (format!("{amount}h"), 24),
+            "w" | "week" | "weeks" if amount.trim().parse::<f64>().is_ok() => (format!("{amount}h"), 7 * 24),
+            _ => (text, 1),
+        };
+
+        let span: Span = text.parse().map_err(|_| BadAge::Syntax)?;
+        // A lone `6M` means months in many programs.
+        let may_mean_months = given.ends_with('M') && given.matches(char::is_alphabetic).count() == 1;
+        if span.get_years() > 0 || span.get_months() > 0 || may_mean_months {
+            return Err(BadAge::CalendarUnit);
+        }
+        let duration = span.to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| BadAge::Syntax)?;
+        u64::try_from((duration * factor).as_millis()).map(Age).map_err(|_| BadAge::Syntax)
     }
 }
 
@@ -97,6 +143,11 @@ mod tests {
             ("1970-01-01T00:00:01Z", 1000),
             ("1970-01-01T02:00:00.5+02:00", 500),
             ("@2", 2000),
+            ("1970-01-01 00:01 UTC", 60_000),
+            ("1970-01-01 01:00:01 +0100", 1000),
+            ("Thu Jan  1 00:00:01 UTC 1970", 1000),
+            ("Thu Jan 1 01:00:01 1970 +0100", 1000),
+            ("Thu, 01 Jan 1970 00:00:01 GMT", 1000),
             ("@-1", -1000),
             ("@1798059530459", 1_798_059_530_459),
             ("-1h", 10_000_000 - 3_600_000),
@@ -105,8 +156,11 @@ mod tests {
         for (given, wanted) in cases {
             assert_eq!(given.parse().map(|moment: Moment| moment.unix_ms(10_000_000)), Ok(wanted), "{given}");
         }
-        for given in ["", "yesterday", "1h", "-1", "--1h", "@", "@1.5", "2026-11-24", "2026-11-24T10:00:00", "-1x"] {
-            assert_eq!(given.parse::<Moment>(), Err(BadMoment), "{given}");
+        for given in ["", "yesterday", "1h", "-1", "--1h", "@", "@1.5", "-1x"] {
+            assert_eq!(given.parse::<Moment>(), Err(BadMoment::Syntax), "{given}");
+        }
+        for given in ["2026-11-24", "2026-11-24 00:00"] {
+            assert!(explain_refusal(given, "").contains("zone is missing; write 2026-11-24T00:00:00Z"), "{given}");
         }
         assert_eq!(format_timestamp(1500), "1970-01-01T00:00:01.5Z");
     }
@@ -116,6 +170,8 @@ mod tests {
         for (given, ms, back) in [
             ("7d", 604_800_000, "7d"),
             ("1w", 604_800_000, "7d"),
+            ("7D", 604_800_000, "7d"),
+            ("1.5 days", 129_600_000, "36h"),
             ("1h30m", 5_400_000, "90m"),
             ("1500ms", 1500, "1500ms"),
         ] {
@@ -124,7 +180,10 @@ mod tests {
             assert_eq!(back.parse(), Ok(Age(ms)));
         }
         for given in ["", "7", "-7d", "7d ago", "d", "P7D", "one day", "1,000h"] {
-            assert_eq!(given.parse::<Age>(), Err(BadAge), "{given}");
+            assert_eq!(given.parse::<Age>(), Err(BadAge::Syntax), "{given}");
+        }
+        for given in ["1y", "6 months", "6M"] {
+            assert_eq!(given.parse::<Age>(), Err(BadAge::CalendarUnit), "{given}");
         }
     }
 }

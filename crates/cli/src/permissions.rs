@@ -5,6 +5,7 @@
 
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
+use seedlog_runtime::text::shell_word;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
@@ -18,7 +19,7 @@ const PRIVATE_EXTENSIONS: [&str; 3] = ["store", "state", "chunk"];
 pub fn open_to_others(dir: &Path) -> Option<Finding> {
     let path = dir.display();
     let what = format!("every account on this machine may read the records and password keys in {path}");
-    let advice = format!("run `chmod -R o-rwx {path}`");
+    let advice = format!("run `chmod -R o-rwx {}`", shell_word(path));
     has_readable_data(dir, DEPTH_MAX).then(|| finding("DATA_READABLE", Certainty::Certain, what, advice))
 }
 

@@ -22,6 +22,21 @@ pub fn lines(text: impl Display) -> String {
     Vec::from_iter(text.to_string().split('\n').map(line)).join("\n")
 }
 
+/// An error message with the middle of each very long line left out. Such a line quotes the user's input.
+pub fn shortened(message: impl Display) -> String {
+    const END_BYTES: usize = 1500;
+    let shorten = |line: &str| {
+        let start = line.floor_char_boundary(END_BYTES);
+        let end = line.ceil_char_boundary(line.len().saturating_sub(END_BYTES));
+        if start < end {
+            format!("{}[{} bytes omitted]{}", &line[..start], end - start, &line[end..])
+        } else {
+            line.to_owned()
+        }
+    };
+    Vec::from_iter(message.to_string().split('\n').map(shorten)).join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

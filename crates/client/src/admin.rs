@@ -6,11 +6,20 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
     BackupRequest, BackupResponse, DiagnoseRequest, DiagnoseResponse, EraseDeletedRequest, GetErasureRequest,
     GetErasureResponse, RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest, ReportBackupRequest,
-    ScrubRequest, ScrubResponse, SetErasureDelayRequest, SetLogLevelsRequest, TransferLeaderRequest,
+    ScrubRequest, ScrubResponse, SetErasureDelayRequest, SetLogLevelsRequest, SurveyServersRequest,
+    SurveyServersResponse, TransferLeaderRequest,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
 
 impl Client {
+    /// Has the node ask each member for its response to [`Client::members`].
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn survey_servers(&self) -> Result<SurveyServersResponse, Error> {
+        self.unary(SurveyServersRequest {}, |request| async { self.admin.clone().survey_servers(request).await }).await
+    }
+
     /// Makes the node check its whole log and repair damage with entries from its peers. Calls `progress` from time
     /// to time and returns the final result. If the peers are down, the call waits for them.
     ///

@@ -24,12 +24,12 @@ impl Client {
         Ok(self.unary(ListQuotasRequest {}, call).await?.quotas)
     }
 
-    /// Returns the applications that use this node, with their connections, rates, shares and throttling.
+    /// Returns the applications that use any node, with their connections, rates, shares and throttling.
     ///
     /// # Errors
     /// Any [`Error`]. The call changes nothing.
     pub async fn list_clients(&self) -> Result<ListClientsResponse, Error> {
         let call = |request| async { self.admin.clone().list_clients(request).await };
-        self.unary(ListClientsRequest {}, call).await
+        self.unary(ListClientsRequest { all_nodes: true }, call).await
     }
 }

@@ -6,6 +6,7 @@ use crate::config::NodeConfig;
 use crate::pauses::PauseDetector;
 use crate::peer::addresses::Addresses;
 use crate::peer::announce::Announcements;
+use crate::peer::report::ReportSource;
 use crate::peer::traffic::TrafficSource;
 use crate::repair::counters::RepairCounters;
 use crate::stop::StopSignal;
@@ -33,6 +34,7 @@ pub(crate) struct ProcessState {
     pub counters: RepairCounters,
     pub ended_calls: EndedCallQueue,
     pub traffic_source: OnceLock<TrafficSource>,
+    pub report_source: OnceLock<ReportSource>,
     pub announcements: Announcements,
     pub recent_committers: RecentCommitters,
 }

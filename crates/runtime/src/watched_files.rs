@@ -1,8 +1,7 @@
 //! [`WatchedFiles`]: small files that an operator changes while the node runs, such as keys, certificates and policies.
 
 use crate::disk::{Disk, OpenMode};
-use crate::text::without_bom;
-use crate::{Mutex, clock};
+use crate::{Mutex, clock, text};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,7 +13,6 @@ use std::time::Duration;
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// A change counts when the files have had the same contents for this long. Otherwise a half-written file would count.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 static REJECTION_REASONS: Mutex<BTreeMap<Arc<[PathBuf]>, String>> = Mutex::new(BTreeMap::new());
 
@@ -30,8 +28,8 @@ pub struct WatchedFiles {
     last: Contents,
 }
 
-/// The bytes of each file, in the order of the paths.
-type Contents = Result<Vec<Vec<u8>>, UnreadableFile>;
+/// The text of each file, in the order of the paths.
+type Contents = Result<Vec<String>, UnreadableFile>;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read {}: {why}", path.display())]
@@ -45,10 +43,7 @@ impl WatchedFiles {
     ///
     /// # Errors
     /// If one of them cannot be read, or is larger than 1 MiB.
-    pub async fn open(
-        disk: Arc<dyn Disk>,
-        paths: Vec<PathBuf>,
-    ) -> Result<(WatchedFiles, Vec<Vec<u8>>), UnreadableFile> {
+    pub async fn open(disk: Arc<dyn Disk>, paths: Vec<PathBuf>) -> Result<(WatchedFiles, Vec<String>), UnreadableFile> {
         let mut files = WatchedFiles { disk, paths: paths.into(), last: Ok(Vec::new()) };
         files.last = files.read().await;
         let contents = files.last.clone()?;
@@ -60,7 +55,7 @@ impl WatchedFiles {
     ///
     /// # Errors
     /// When a file can no longer be read. The next call waits until this changes.
-    pub async fn changed(&mut self) -> Result<Vec<Vec<u8>>, UnreadableFile> {
+    pub async fn changed(&mut self) -> Result<Vec<String>, UnreadableFile> {
         loop {
             clock::sleep(POLL_EVERY).await;
             let mut read = self.read().await;
@@ -92,17 +87,13 @@ impl WatchedFiles {
     }
 }
 
-fn read(disk: &dyn Disk, path: &Path) -> Result<Vec<u8>, UnreadableFile> {
+fn read(disk: &dyn Disk, path: &Path) -> Result<String, UnreadableFile> {
     let unreadable = |why| UnreadableFile { path: path.to_owned(), why };
     let read = || {
         let file = disk.open(path, OpenMode::Read)?;
-        let len = file.len()?;
-        if len > FILE_BYTES_MAX {
-            return Err(io::Error::other(format!("it has {len} bytes, and at most {FILE_BYTES_MAX} are allowed")));
-        }
-        let mut bytes = vec![0; len as usize];
+        let mut bytes = vec![0; file.len()?.min(text::FILE_BYTES_MAX + 1) as usize];
         file.read_exact_at(&mut bytes, 0)?;
-        Ok(without_bom(&bytes).to_vec())
+        text::read(&bytes[..])
     };
     read().map_err(|error: io::Error| unreadable(cause(&error)))
 }
@@ -130,26 +121,26 @@ mod tests {
         std::fs::write(at("policy"), "a").unwrap();
         let paths = vec![at("now").join("key"), at("policy")];
         let (mut files, read) = WatchedFiles::open(Arc::new(RealDisk::new()), paths).await.unwrap();
-        assert_eq!(read, [b"old".to_vec(), b"a".to_vec()]);
+        assert_eq!(read, ["old", "a"]);
         // As Kubernetes does it.
         std::os::unix::fs::symlink(at("2"), at("next")).unwrap();
         std::fs::rename(at("next"), at("now")).unwrap();
-        assert_eq!(files.changed().await.unwrap(), [b"new".to_vec(), b"a".to_vec()]);
+        assert_eq!(files.changed().await.unwrap(), ["new", "a"]);
         std::fs::write(at("policy"), "b").unwrap();
-        assert_eq!(files.changed().await.unwrap(), [b"new".to_vec(), b"b".to_vec()]);
+        assert_eq!(files.changed().await.unwrap(), ["new", "b"]);
         std::fs::remove_file(at("policy")).unwrap();
         let error = files.changed().await.unwrap_err().to_string();
         assert!(error.starts_with(&format!("cannot read {}: No such file", at("policy").display())), "{error}");
         std::fs::write(at("policy"), "b").unwrap();
-        assert_eq!(files.changed().await.unwrap(), [b"new".to_vec(), b"b".to_vec()]);
+        assert_eq!(files.changed().await.unwrap(), ["new", "b"]);
     }
 
     #[tokio::test]
     async fn a_large_file_is_refused_with_the_limit() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("policy");
-        std::fs::File::create(&path).unwrap().set_len(FILE_BYTES_MAX + 1).unwrap();
+        std::fs::File::create(&path).unwrap().set_len(text::FILE_BYTES_MAX + 1).unwrap();
         let error = WatchedFiles::open(Arc::new(RealDisk::new()), vec![path]).await.map(drop).unwrap_err();
-        assert_eq!(error.why, "it has 1048577 bytes, and at most 1048576 are allowed");
+        assert_eq!(error.why, "it has more than 1048576 bytes, which is the limit");
     }
 }

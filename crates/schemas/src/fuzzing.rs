@@ -40,7 +40,7 @@ fn check(format: SchemaFormat, text: String, payload: &[u8]) -> bool {
     }
     let text = str::from_utf8(&json).expect("the output is UTF-8");
     assert!(text.len() <= JSON_BYTES_MAX && serde_json::from_str::<IgnoredAny>(text).is_ok(), "{text}");
-    "a.b = 1".parse::<FieldCondition>().expect("the condition is valid").matches(&json);
+    "a[0].b < 1".parse::<FieldCondition>().expect("the condition is valid").comparisons[0].evaluate(&json);
     true
 }
 

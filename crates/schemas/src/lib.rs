@@ -18,7 +18,7 @@ mod registry;
 mod schema;
 
 pub use decoder::{Decoded, Decoder, RecordPart, RegistryView, schema_id};
-pub use field::{BadFieldCondition, FieldCondition};
+pub use field::{BadFieldCondition, Comparison, FieldCondition, FieldOutcome};
 #[cfg(feature = "registry")]
 pub use registry::{BadRegistrySettings, HttpRegistry, RegistrySettings};
 pub use schema::{

@@ -110,6 +110,7 @@ methods!(
     SetQuota,
     ListQuotas,
     ListClients,
+    SurveyServers,
     RemoveServer,
     ReplaceServer,
     TransferLeader,

@@ -105,6 +105,7 @@ impl Endpoints {
         let Endpoints { stage, services, healthy, .. } = self;
         services.send(crate::grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
         crate::grpc::spawn_health_reporter(service.clone(), healthy);
+        crate::diagnostics::survey::serve_reports(&service);
         let announcing = service.clone();
         spawn_restarting("announcements", move || crate::quotas::exchange_usage(announcing.clone()));
         #[cfg(feature = "http")]

@@ -152,13 +152,17 @@ impl Service {
             #[cfg(feature = "http")]
             progress: Default::default(),
         };
-        Service {
-            shared: Arc::new(shared),
-            caller: Caller::default(),
-            other_cluster: None,
-            trace: None,
-            request_broker: None,
-        }
+        Service::without_caller(Arc::new(shared))
+    }
+
+    /// A source of this service without a caller, for a callback that must not keep the node alive.
+    pub(crate) fn weak(&self) -> impl Fn() -> Option<Service> + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move || shared.upgrade().map(Service::without_caller)
+    }
+
+    fn without_caller(shared: Arc<SharedServiceState>) -> Service {
+        Service { shared, caller: Caller::default(), other_cluster: None, trace: None, request_broker: None }
     }
 
     /// Sets the source of log lines, settings and machine checks. Call it before the first clone.

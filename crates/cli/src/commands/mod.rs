@@ -17,6 +17,7 @@ pub(crate) mod k8s_hook;
 pub(crate) mod mirror;
 pub(crate) mod node;
 pub(crate) mod produce;
+pub(crate) mod profile;
 pub(crate) mod quota;
 pub(crate) mod status;
 pub(crate) mod topic;

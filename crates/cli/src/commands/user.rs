@@ -10,6 +10,7 @@ use crate::table::table;
 use clap::Args;
 use rand::distr::{Alphanumeric, SampleString as _};
 use seedlog_client::{ApiError, Error, GetServersResponse, Outcome, User};
+use seedlog_runtime::text::shell_word;
 use seedlog_state::access::{Principal, check_user_name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -104,7 +105,7 @@ pub async fn add(args: AddArgs, format: Output) -> Exit {
     }
     text += &format!("\n# Java\n{java}\n# librdkafka (kcat, confluent-kafka)\n{librdkafka}");
     if !args.replace {
-        let name = quote_for_shell(name);
+        let name = shell_word(name);
         text += &format!("\nTo grant access: seedlog acl allow {name} --consume --topic TOPIC --group GROUP\n");
     }
 
@@ -159,14 +160,6 @@ fn escape_java_property(value: &str) -> String {
     value.encode_utf16().map(escaped).collect()
 }
 
-/// Quotes `text` if a shell would interpret it.
-pub fn quote_for_shell(text: &str) -> String {
-    if text.chars().all(|c| c.is_alphanumeric() || "-_.@:,=/".contains(c)) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
 pub async fn list(connection: Connection, format: Output) -> Exit {
     let RespondingNode { addr, client, .. } = connect::started_node(&connection, None).await?;
     let users = client.list_users().await.map_err(|error| Failure::call(&addr, error))?;
@@ -208,6 +201,5 @@ mod tests {
     fn a_name_is_escaped_for_java_and_for_the_shell() {
         let settings = client_settings(&GetServersResponse::default(), Path::new("/ca.pem"), "a\\\"ü", "secret");
         assert!(settings.java.contains(concat!(r#"username="a\\\\\\"\"#, r#"u00fc" "#)), "{}", settings.java);
-        assert_eq!(["billing", "it's $me"].map(quote_for_shell), ["billing", r"'it'\''s $me'"]);
     }
 }

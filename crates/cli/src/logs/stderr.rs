@@ -52,11 +52,12 @@ pub fn print_message(level: &str, what: impl std::fmt::Display) {
 }
 
 fn format_line(level: &str, what: impl std::fmt::Display) -> String {
+    let what = printable::shortened(what);
     if !IS_JSON.load(Ordering::Relaxed) {
         return printable::lines(what) + "\n";
     }
     let now = crate::moment::format_timestamp(clock::wall_ms() as i64);
-    format!("{}\n", json!({ "timestamp": now, "level": level, "message": what.to_string(), "target": "seedlog" }))
+    format!("{}\n", json!({ "timestamp": now, "level": level, "message": what, "target": "seedlog" }))
 }
 
 /// Writes a whole line, or drops it.

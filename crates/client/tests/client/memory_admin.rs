@@ -43,6 +43,7 @@ admin_without! {
     list_users(ListUsersRequest) -> ListUsersResponse;
     set_quota(SetQuotaRequest) -> SetQuotaResponse;
     list_clients(ListClientsRequest) -> ListClientsResponse;
+    survey_servers(SurveyServersRequest) -> SurveyServersResponse;
     list_quotas(ListQuotasRequest) -> ListQuotasResponse;
     delete_user(DeleteUserRequest) -> DeleteUserResponse;
     create_acls(CreateAclsRequest) -> CreateAclsResponse;

@@ -14,7 +14,7 @@
 //! - `coordinate.rs`: carries the requests of consumer groups to the leader.
 //! - `history.rs`: stops a follower whose leader has lost committed entries.
 //! - `ping.rs`, `stuck.rs`, `apply_lag.rs`: detect one-way connectivity, stuck replication and slow followers.
-//! - `traffic.rs`, `log_start.rs`: ask all members for their traffic, and for how far they have purged.
+//! - `traffic.rs`, `report.rs`, `log_start.rs`: ask all members for their traffic, their state, and their purges.
 //! - `announce.rs`: tells all members this node's rack, and the quota usage of its clients.
 //! - `wire.rs`: converts between openraft's types and the protobuf messages.
 
@@ -40,6 +40,7 @@ pub(crate) mod log_start;
 mod network;
 mod peers;
 pub mod ping;
+pub(crate) mod report;
 mod serve_forward;
 mod service;
 mod snapshot_transfers;

@@ -270,6 +270,11 @@ impl Raft for PeerService {
         respond(self.node(received(request)?.route.as_ref())?.monitor().own_traffic())
     }
 
+    async fn report(&self, request: Request<v1::ReportRequest>) -> Result<Response<v1::ReportResponse>, Status> {
+        let request = received(request)?;
+        respond(self.node(request.route.as_ref())?.monitor().own_report(request.subject())?)
+    }
+
     async fn announce(&self, request: Request<v1::AnnounceRequest>) -> Result<Response<v1::AnnounceResponse>, Status> {
         let request = received(request)?;
         self.node(request.route.as_ref())?.group.process.announcements.receive(request);

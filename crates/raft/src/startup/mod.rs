@@ -190,6 +190,7 @@ fn new_process(
         counters: context.counters.clone(),
         ended_calls,
         traffic_source: Default::default(),
+        report_source: Default::default(),
         announcements: Default::default(),
         recent_committers: Default::default(),
         config,

@@ -16,7 +16,7 @@ mod server;
 pub(crate) use client::connect;
 pub use client::{Accepts, ClientFiles, ClientTls};
 pub use expiry::{CertificateState, certificate_state, expired_certificates, server_certificate_fault};
-pub use files::{BadTlsFile, TlsFiles, set_default_provider};
+pub use files::{BadTlsFile, TlsFiles, read_pem, set_default_provider};
 pub(crate) use handshakes::Handshakes;
 pub use refusal::{HandshakeCounts, handshake_counts};
 pub use server::{NameOf, ServerFiles, ServerTls};

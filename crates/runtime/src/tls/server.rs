@@ -222,7 +222,7 @@ impl LoadedServerConfig {
     /// certificates for the metrics.
     fn new(
         files: &ServerFiles,
-        read: &[Vec<u8>],
+        read: &[String],
         check: impl FnOnce(&LoadedServerConfig) -> Result<(), BadTlsFile>,
     ) -> Result<LoadedServerConfig, BadTlsFile> {
         let [cert, key, client_ca, peer_ca] = read else { unreachable!("four files were read") };

@@ -181,8 +181,7 @@ fn parse_url(text: &str) -> Result<Url, BadRegistrySettings> {
 }
 
 fn parse_credentials(text: &str) -> Result<Credentials, BadRegistrySettings> {
-    let line = Some(text.trim_end_matches(['\r', '\n'])).filter(|line| !line.contains('\n'));
-    let (user, password) = line.and_then(|line| line.split_once(':')).ok_or(BadRegistrySettings::Credentials)?;
+    let (user, password) = text.split_once(':').ok_or(BadRegistrySettings::Credentials)?;
     Ok(Credentials { user: user.to_owned(), password: password.to_owned() })
 }
 

@@ -1,4 +1,4 @@
-//! `ListClients` in `log.v1.AdminService`: which applications use this node, and how much of it.
+//! `ListClients` in `log.v1.AdminService`: which applications use this node or the cluster, and how much of it.
 
 mod group;
 mod shares;
@@ -10,11 +10,13 @@ use crate::quotas::quota_user;
 use crate::service::Service;
 use group::ClientGroup;
 use seedlog_api::ApiError;
+use seedlog_api::raft_v1::ReportSubject;
 use seedlog_api::v1::{ClientUsage, ListClientsRequest, ListClientsResponse};
+use seedlog_raft::PeerReport;
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::accounts;
 use seedlog_state::quotas::QuotaKind;
-use shares::AllShares;
+use shares::{AllShares, LISTED_SHARES_MAX};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,15 +37,31 @@ impl Service {
         self.client_traffic().record(&self.caller().name(), kind, bytes, throttle, clock::now());
     }
 
-    /// Lists the clients that are connected to this node or have used it lately. Does not need a leader.
+    /// Lists the clients that are connected or have been lately. Does not need a leader.
     ///
     /// # Errors
     /// If the caller may not administer the cluster.
-    pub(crate) async fn list_clients(
-        &self,
-        ListClientsRequest {}: ListClientsRequest,
-    ) -> Result<ListClientsResponse, ApiError> {
+    pub(crate) async fn list_clients(&self, request: ListClientsRequest) -> Result<ListClientsResponse, ApiError> {
         self.open_cluster()?;
+        let mut all = self.own_clients();
+        if !request.all_nodes {
+            return Ok(all);
+        }
+
+        let leader_id = self.monitor().status().leader_id;
+        for (member, report) in self.monitor().peer_reports(ReportSubject::Clients).await {
+            match report {
+                PeerReport::Given(list) => add_node(&mut all, list, leader_id == Some(member.node_id)),
+                PeerReport::Outdated | PeerReport::Missing => all.missing_nodes.push(member.name),
+            }
+        }
+        Ok(most_important(all))
+    }
+
+    pub(crate) fn own_clients(&self) -> ListClientsResponse {
+        let status = self.monitor().status();
+        let member = status.members.into_iter().find(|member| member.node_id == status.node_id);
+        let node = member.map_or_else(|| self.rpc_addr().to_owned(), |member| member.name);
         let shares = AllShares::measure(self);
 
         let mut groups = BTreeMap::<ClientGroup, GroupUsage>::new();
@@ -56,15 +74,34 @@ impl Service {
             usage.traffic.client_ids.add(&client);
         }
 
-        let mut clients: Vec<_> = groups.iter().map(|(group, usage)| describe(group, usage, &shares)).collect();
-        clients.sort_by_key(|client| Reverse(client.importance()));
-        let omitted_clients = clients.len().saturating_sub(LISTED_CLIENTS_MAX) as u32;
-        clients.truncate(LISTED_CLIENTS_MAX);
-        Ok(ListClientsResponse { clients, omitted_clients, shares: shares.most_used(self) })
+        let mut clients: Vec<_> = groups.iter().map(|(group, usage)| describe(group, usage, &shares, &node)).collect();
+        let mut shares = shares.most_used(self);
+        let all_shares = shares.iter_mut().chain(clients.iter_mut().flat_map(|client| &mut client.largest_share));
+        all_shares.filter(|share| share.is_local).for_each(|share| share.node.clone_from(&node));
+        most_important(ListClientsResponse { clients, shares, nodes: vec![node], ..ListClientsResponse::default() })
     }
 }
 
-fn describe(group: &ClientGroup, usage: &GroupUsage, shares: &AllShares) -> ClientUsage {
+/// All nodes report the shares of the replicated state. The leader's count, because its limits apply to the cluster.
+fn add_node(all: &mut ListClientsResponse, mut list: ListClientsResponse, is_leader: bool) {
+    let superseded = if is_leader { &mut all.shares } else { &mut list.shares };
+    superseded.retain(|share| share.is_local);
+    all.shares.extend(list.shares);
+    all.clients.extend(list.clients);
+    all.omitted_clients += list.omitted_clients;
+    all.nodes.extend(list.nodes);
+}
+
+fn most_important(mut list: ListClientsResponse) -> ListClientsResponse {
+    list.clients.sort_by_key(|client| Reverse(client.importance()));
+    list.omitted_clients += list.clients.len().saturating_sub(LISTED_CLIENTS_MAX) as u32;
+    list.clients.truncate(LISTED_CLIENTS_MAX);
+    list.shares.sort_by(|one, other| other.fraction().total_cmp(&one.fraction()));
+    list.shares.truncate(LISTED_SHARES_MAX);
+    list
+}
+
+fn describe(group: &ClientGroup, usage: &GroupUsage, shares: &AllShares, node: &str) -> ClientUsage {
     let name = group.name();
     let GroupUsage { connections, traffic } = usage;
     ClientUsage {
@@ -76,5 +113,6 @@ fn describe(group: &ClientGroup, usage: &GroupUsage, shares: &AllShares) -> Clie
         consumed_bytes_per_s: traffic.consumed_bytes_per_s,
         throttle_ms: traffic.longest_throttle.as_millis() as u64,
         largest_share: shares.largest_of(&name.owner()),
+        node: node.to_owned(),
     }
 }

@@ -9,7 +9,7 @@ use seedlog_shares::BudgetUsage;
 use seedlog_state::owners::{Owner, PrincipalId};
 use std::collections::BTreeMap;
 
-const LISTED_SHARES_MAX: usize = 20;
+pub(super) const LISTED_SHARES_MAX: usize = 20;
 /// Shares of which less is used are not listed.
 const LISTED_FRACTION_MIN: f64 = 0.01;
 
@@ -84,6 +84,7 @@ fn owned_shares<O: Clone>(
         let owner = to_share_owner(it.owner?.clone());
         let share = Share {
             owner: String::new(),
+            node: String::new(),
             limit: limit.clone(),
             used: it.used as u64,
             max: it.max as u64,

@@ -15,6 +15,7 @@ pub(crate) mod program;
 pub(crate) mod readiness;
 #[cfg(feature = "http")]
 pub(crate) mod sampling;
+pub(crate) mod survey;
 pub(crate) mod traffic;
 
 use crate::diagnostics::findings::findings;
@@ -68,6 +69,8 @@ impl Service {
             let _permit = self.acquire_offset_scan_permit().await;
             let (groups, topics) = self.monitor().groups();
             response.findings.extend(crate::native::groups::findings(&groups, &topics, clock::wall_ms()).await);
+            #[cfg(feature = "http")]
+            response.findings.extend(self.progress().stall_findings(&topics));
         }
         if let Some(program) = self.program() {
             let host_program = program.clone();

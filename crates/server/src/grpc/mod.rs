@@ -276,6 +276,10 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::ListClients, request, Service::list_clients).await
     }
 
+    async fn survey_servers(&self, request: Request<SurveyServersRequest>) -> Reply<SurveyServersResponse> {
+        self.unary_with_hint(Method::SurveyServers, request, Service::survey_servers).await
+    }
+
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
         self.unary_with_hint(Method::CreateAcls, request, Service::create_acls).await
     }

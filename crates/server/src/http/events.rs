@@ -46,7 +46,7 @@ pub async fn tail(
     call: &mut Option<Call>,
 ) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
-    let wants_decoding = query.wants_decoding()?;
+    let wants_decoding = query.flag("decode")?;
     let mut request = ConsumeRequest { topic, ..query.start()? };
     let last_id = last_event_id(headers)?;
     if let Some(id) = &last_id {

@@ -62,6 +62,7 @@ struct GroupDescriptionOut<'a> {
     summary: GroupSummaryOut<'a>,
     members: Vec<Value>,
     partitions: Vec<PartitionOut<'a>>,
+    blocking_transactions: Vec<Value>,
     allowed: Vec<&'static str>,
 }
 
@@ -121,6 +122,7 @@ pub async fn describe(service: &Service, name: &str) -> Result<Response, HttpErr
         summary: summary(&group),
         members,
         partitions: partitions.collect(),
+        blocking_transactions: group.topics.iter().flat_map(blocking_transactions).collect(),
         allowed,
     }))
 }
@@ -174,6 +176,13 @@ pub(super) fn decode_name(name: &str) -> Result<String, ApiError> {
 
 fn partitions(topics: &[GroupTopic]) -> impl Iterator<Item = (&GroupTopic, &GroupPartition)> {
     topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
+}
+
+fn blocking_transactions(topic: &GroupTopic) -> impl Iterator<Item = Value> {
+    topic.blocking_transactions.iter().map(|it| {
+        let id = Some(&it.transactional_id).filter(|id| !id.is_empty());
+        json!({ "transactional_id": id, "age_ms": it.age_ms, "topic": topic.name, "partitions": it.partitions })
+    })
 }
 
 fn member(member: &GroupMember) -> Value {

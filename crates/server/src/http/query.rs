@@ -116,9 +116,9 @@ impl Query {
         })
     }
 
-    /// Whether the client wants keys and values in Confluent's wire format decoded.
-    pub fn wants_decoding(&self) -> Result<bool, BadQuery> {
-        Ok(self.choice("decode", &["true", "false"])? == Some("true"))
+    /// A parameter that is `true` or `false`. False if it is absent.
+    pub fn flag(&self, name: &'static str) -> Result<bool, BadQuery> {
+        Ok(self.choice(name, &["true", "false"])? == Some("true"))
     }
 
     /// Whether the client wants UTF-8 values as text instead of base64.

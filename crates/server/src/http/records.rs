@@ -220,7 +220,7 @@ pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8
 
 pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
-    let wants_decoding = query.wants_decoding()?;
+    let wants_decoding = query.flag("decode")?;
     let request = ConsumeRequest { topic, ..consume_request(query)? };
     let reader = Reader::open(service, &request).await?;
     let waited = request.wait_ms > 0;

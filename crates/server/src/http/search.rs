@@ -62,6 +62,8 @@ struct SearchOut {
     undecoded_records: Option<u64>,
     #[serde(skip_serializing_if = "String::is_empty")]
     decode_error: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    absent_fields: Vec<String>,
     topic_id: u32,
 }
 
@@ -78,7 +80,7 @@ struct RangeOut {
 
 pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
-    let request = SearchRequest { topic, topic_id: query.topic_id()?, decode: query.wants_decoding()?, ..parse(body)? };
+    let request = SearchRequest { topic, topic_id: query.topic_id()?, decode: query.flag("decode")?, ..parse(body)? };
     let step = service.search(request).await?;
 
     let records = RecordOut::all(step.records, step.decoded, as_text);
@@ -99,6 +101,7 @@ pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]
         held_back_offsets: step.held_back_offsets,
         undecoded_records: step.undecoded_records,
         decode_error: step.decode_error,
+        absent_fields: step.compared_fields.into_iter().filter(|it| !it.was_found).map(|it| it.path).collect(),
         topic_id: step.topic_id,
     }))
 }

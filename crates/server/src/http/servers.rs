@@ -1,11 +1,13 @@
-//! `/v1/servers`: the members of the cluster, and the other nodes that gossip knows.
+//! `/v1/servers`: the members of the cluster, and the other nodes that gossip knows. `/v1/health`: their state.
 
 use super::failure::HttpError;
 use super::response;
 use crate::service::Service;
 use axum::response::Response;
-use seedlog_api::v1::{GetServersResponse, Gossip, Liveness, Role, Server};
+use seedlog_api::health::{HealthVerdict, NoReport, NodeRole, NodeStatus, merge_survey};
+use seedlog_api::v1::{GetServersResponse, Gossip, Server, SurveyServersRequest};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 #[derive(Serialize)]
 struct ServerListJson {
@@ -81,31 +83,42 @@ pub async fn servers(service: &Service) -> Result<Response, HttpError> {
     Ok(response::json(&ServerListJson { servers, non_members }))
 }
 
+pub async fn health(service: &Service) -> Result<Response, HttpError> {
+    let nodes = merge_survey(&service.survey_servers(SurveyServersRequest {}).await?);
+    let HealthVerdict { state, headline, summary } = HealthVerdict::of(&nodes);
+    let nodes = Vec::from_iter(nodes.iter().map(node_health_json));
+    Ok(response::json(&json!({ "state": state.name(), "headline": headline, "summary": summary, "nodes": nodes })))
+}
+
+fn node_health_json(node: &NodeStatus) -> Value {
+    let state = match &node.self_report {
+        Ok(_) if !node.is_ready() => "not_ready",
+        Ok(own) if !own.problems.is_empty() => "degraded",
+        Ok(_) => "healthy",
+        Err(NoReport::Unconfirmed) => "unconfirmed",
+        Err(NoReport::Unreachable | NoReport::Refused(_)) => "unreachable",
+    };
+    json!({
+        "id": node.listed.id,
+        "name": node.listed.name,
+        "rpc_addr": node.listed.rpc_addr,
+        "role": node.role.name().replace('-', "_"),
+        "state": state,
+        "lag": node.lag,
+    })
+}
+
 fn non_member_json(non_member: Server) -> ServerJson {
     ServerJson { role: "non_member", ..server_json(non_member) }
 }
 
 fn gossip_json(gossip: Gossip) -> GossipJson {
-    let liveness = match gossip.liveness() {
-        Liveness::Alive => "alive",
-        Liveness::Left => "left",
-        Liveness::Dead => "dead",
-        Liveness::Unspecified => "unknown",
-    };
-    GossipJson { addr: gossip.addr, liveness, gone_ms: gossip.gone_ms }
+    GossipJson { liveness: gossip.liveness().name(), addr: gossip.addr, gone_ms: gossip.gone_ms }
 }
 
 fn server_json(server: Server) -> ServerJson {
-    // Only the entry of the responding node has a version.
-    let is_this_node = !server.version.is_empty();
-    let role = match server.role() {
-        Role::Leader => "leader",
-        Role::Voter => "voter",
-        Role::Learner => "learner",
-        // The responding node does not know yet that it is a member.
-        Role::Unspecified if is_this_node => "starting",
-        Role::Unspecified => "unknown",
-    };
+    let is_this_node = server.is_own();
+    let role = NodeRole::of_member(&server).name();
 
     let access_control = server.access_control.unwrap_or_default();
     let own = is_this_node.then_some(LocalStatus {

@@ -8,8 +8,8 @@ use super::{access, producers, response};
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{
-    ConfigChange, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, Fencing, ListTopicsRequest,
-    ListTopicsResponse, Retention, SetTopicRequest, Topic, TopicChange, TopicConfig, TrimRequest,
+    ConfigChange, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, Fencing, GetTopicDefaultsRequest,
+    ListTopicsRequest, ListTopicsResponse, Retention, SetTopicRequest, Topic, TopicChange, TopicConfig, TrimRequest,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -114,6 +114,13 @@ pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpErro
     Ok(response::json(&TopicListOut { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
 }
 
+pub async fn defaults(service: &Service) -> Result<Response, HttpError> {
+    let defaults = service.get_topic_defaults(GetTopicDefaultsRequest {}).await?;
+    let Retention { bytes_max, age_ms_max } = defaults.retention.unwrap_or_default();
+    let configs = Vec::from_iter(defaults.configs.into_iter().map(config_json));
+    Ok(response::json(&json!({ "bytes_max": bytes_max, "age_ms_max": age_ms_max, "configs": configs })))
+}
+
 /// Without a body, the topic gets the default settings.
 pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Response, HttpError> {
     let settings = if body.is_empty() { None } else { Some(parse_change(body)?) };
@@ -129,20 +136,13 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
 
     let positions =
         found.producer.iter().map(|it| ProducerPositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
-    let config = |TopicConfig { name, value, has_effect, note, is_inherited }| ConfigOut {
-        name,
-        value,
-        has_effect,
-        is_inherited,
-        note,
-    };
     let topic = found.topic.unwrap_or_default();
     Ok(response::json(&TopicDescriptionOut {
         allowed: access::allowed_on_topic(service, &topic.name),
         topic: topic_json(topic),
         record_bytes_max: found.record_bytes_max,
         batch_bytes_max: found.batch_bytes_max,
-        configs: found.configs.into_iter().map(config).collect(),
+        configs: found.configs.into_iter().map(config_json).collect(),
         producer: positions.collect(),
     }))
 }
@@ -179,6 +179,10 @@ fn parse_change(body: &[u8]) -> Result<TopicChange, BadBody> {
         cleanup_policy: given.cleanup_policy.0,
         configs: given.configs.into_iter().map(|(name, value)| ConfigChange { name, value }).collect(),
     })
+}
+
+fn config_json(TopicConfig { name, value, has_effect, note, is_inherited }: TopicConfig) -> ConfigOut {
+    ConfigOut { name, value, has_effect, is_inherited, note }
 }
 
 fn topic_json(topic: Topic) -> TopicOut {

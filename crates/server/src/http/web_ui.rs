@@ -50,6 +50,7 @@ static FILES: &[EmbeddedFile] = embed![
     "lib/route.js",
     "main.js",
     "records/content.js",
+    "records/delete-key.js",
     "records/detail.js",
     "records/json.js",
     "records/keys.js",

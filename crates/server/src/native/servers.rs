@@ -33,6 +33,13 @@ impl Service {
             tracing::debug!("this node is not ready, so its list of the nodes may be incomplete");
         }
 
+        let mut known = self.known_servers();
+        self.use_callers_addrs(&mut known);
+        Ok(known)
+    }
+
+    /// The nodes as this one knows them now, with their internal addresses.
+    pub(crate) fn known_servers(&self) -> GetServersResponse {
         let status = self.monitor().status();
         let gossip = self.gossip_servers();
         let why_not_ready = self.monitor().why_not_ready();
@@ -76,13 +83,16 @@ impl Service {
             // The node may not have received the entry that removed it.
             non_members.insert(0, Server { role: Role::Unspecified.into(), is_leader: false, ..servers.remove(at) });
         }
+        GetServersResponse { servers, non_members }
+    }
 
+    /// Gives an external caller the external addresses.
+    pub(crate) fn use_callers_addrs(&self, known: &mut GetServersResponse) {
         if let Some(addrs) = self.external_addrs() {
-            for server in servers.iter_mut().chain(&mut non_members) {
+            for server in known.servers.iter_mut().chain(&mut known.non_members) {
                 server.rpc_addr = addrs.of_node(&server.name).unwrap_or_default();
             }
         }
-        Ok(GetServersResponse { servers, non_members })
     }
 
     /// The response for a caller without permissions. It reveals only this node's address, presented as the leader's.

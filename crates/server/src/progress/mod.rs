@@ -12,14 +12,17 @@ pub mod sampler;
 mod trend;
 mod verdict;
 
+use crate::diagnostics::program::finding;
 use hour::HourSeries;
 pub use hour::STEP_MS;
-use seedlog_api::v1::{ConsumerStatus, Group};
+use seedlog_api::v1::{Certainty, ConsumerStatus, Finding, Group};
 use seedlog_runtime::{Mutex, clock};
-use seedlog_state::topics::TopicId;
+use seedlog_state::topics::{TopicId, Topics};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use verdict::TopicProgress;
+
+const STALL_FINDINGS_MAX: usize = 10;
 
 #[derive(Default)]
 pub struct ProgressHistory {
@@ -31,16 +34,9 @@ pub struct ProgressHistory {
 #[derive(Default)]
 struct Subscription {
     progress: TopicProgress,
-    last_verdict: Verdict,
+    last_status: ConsumerStatus,
     /// The records committed per second, the lag in records, and the lag in milliseconds.
     hour: HourSeries<3>,
-}
-
-/// The state of a group in a topic at the last sample.
-#[derive(Clone, Copy, Default)]
-pub struct Verdict {
-    pub status: ConsumerStatus,
-    pub lag_ms: Option<u64>,
 }
 
 #[derive(Default)]
@@ -65,20 +61,30 @@ pub struct ChartStep {
 }
 
 impl ProgressHistory {
-    /// Adds the status of each topic, and the lag in time of each partition, to the description of a group.
+    /// Adds the status of each topic, and the lag of each partition, to the description of a group.
     pub fn annotate(&self, mut group: Group) -> Group {
         let now_ms = clock::wall_ms();
         let groups = self.groups.lock();
         let not_sampled = TopicProgress::default();
+        let membership = verdict::Membership::of(&group);
         for topic in &mut group.topics {
             let subscription = groups.get(&group.name).and_then(|topics| topics.get(&topic.id));
-            subscription.map_or(&not_sampled, |it| &it.progress).annotate(topic, now_ms);
+            subscription.map_or(&not_sampled, |it| &it.progress).annotate(topic, membership, now_ms);
         }
         group
     }
 
-    pub fn last_verdict(&self, group: &str, topic: TopicId) -> Option<Verdict> {
-        Some(self.groups.lock().get(group)?.get(&topic)?.last_verdict)
+    /// The findings of `seedlog doctor` about the groups that were stalled at the last sample.
+    pub fn stall_findings(&self, topics: &Topics) -> Vec<Finding> {
+        let groups = self.groups.lock();
+        let stalls = groups.iter().filter_map(|(group, subscriptions)| {
+            let (topic, _) = subscriptions.iter().find(|(_, it)| it.last_status == ConsumerStatus::Stalled)?;
+            let what = format!("the group {group:?} is stalled in {:?}", topics.get(*topic)?.name);
+            let advice = "`seedlog group describe` names the partition; see the consumer's log for a record on which it \
+                          fails or crashes, and skip that record with `seedlog group seek` if you can do without it";
+            Some(finding("GROUP_STALLED", Certainty::Likely, what, advice))
+        });
+        stalls.take(STALL_FINDINGS_MAX).collect()
     }
 
     /// The last hour of a topic. Its committed records and its lag are the highest of any group that passes `may_see`.

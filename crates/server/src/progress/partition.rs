@@ -16,7 +16,7 @@ const CRASH_PAUSE_TICKS_MAX: u64 = 6 * MINUTE_TICKS;
 
 #[derive(Default)]
 pub struct PartitionProgress {
-    pub committed: u64,
+    pub committed: Option<u64>,
     pub waited_ticks: u64,
     /// Unlike `waited_ticks`, this never pauses.
     pub ticks_since_commit: u64,
@@ -30,6 +30,8 @@ pub struct PartitionProgress {
     /// The offsets from `committed` to here have no record, for example because of an aborted transaction.
     gap_end: u64,
     unassigned_ticks: u64,
+    /// For how many ticks an open transaction has kept `end` where it is.
+    pub held_ticks: u64,
     /// How often the partition has got a member since the last commit, while it had unread records.
     restarts: u32,
     /// When the next unread record was appended. This is an estimate, or is outdated, unless `time_offset` is its
@@ -47,6 +49,8 @@ pub struct TickContext {
     pub is_standalone: bool,
     /// Whether the partition's consumer is working off the backlog of another partition.
     pub is_consumer_busy: bool,
+    /// Whether the group has rebalanced since the last tick, so that a member may have come and gone in between.
+    pub has_rebalanced: bool,
 }
 
 /// How the committed offset has changed during a tick.
@@ -81,17 +85,22 @@ pub fn readable_end(partition: &GroupPartition) -> u64 {
     partition.first_open_offset.unwrap_or(partition.next_offset)
 }
 
+/// Without a committed offset, the group may still need all records.
+pub fn committed_position(partition: &GroupPartition) -> u64 {
+    partition.offset.unwrap_or(0).max(partition.first_offset)
+}
+
 pub fn has_member(partition: &GroupPartition) -> bool {
     !partition.member_id.is_empty()
 }
 
 impl PartitionProgress {
-    pub fn new(partition: &GroupPartition, committed: u64) -> PartitionProgress {
+    pub fn new(partition: &GroupPartition) -> PartitionProgress {
         let end = readable_end(partition);
-        let offset = committed.max(partition.first_offset);
+        let offset = committed_position(partition);
         let read = WantedRead { partition: partition.partition, offset, delay_ticks: 0 };
         PartitionProgress {
-            committed,
+            committed: partition.offset,
             end,
             end_at_commit: end,
             backlog: end.saturating_sub(offset),
@@ -100,23 +109,27 @@ impl PartitionProgress {
         }
     }
 
-    /// Advances by one tick, at which the partition has the offset `committed`.
-    pub fn observe(&mut self, partition: &GroupPartition, committed: u64, context: TickContext) -> Movement {
-        if committed < self.committed {
-            *self = PartitionProgress::new(partition, committed);
-            return Movement::Back;
+    /// Advances by one tick.
+    pub fn observe(&mut self, partition: &GroupPartition, context: TickContext) -> Movement {
+        let has_moved_back = partition.offset < self.committed;
+        // A first commit says nothing about the speed, because the consumer may have begun anywhere.
+        if has_moved_back || (self.committed.is_none() && partition.offset.is_some()) {
+            *self = PartitionProgress::new(partition);
+            return if has_moved_back { Movement::Back } else { Movement::None };
         }
-        let has_returned = has_member(partition) && self.unassigned_ticks > 0;
-        self.restarts += u32::from(has_returned);
-        self.unassigned_ticks = if has_member(partition) { 0 } else { self.unassigned_ticks + 1 };
+        let has_had_member = has_member(partition) || (context.has_rebalanced && self.unassigned_ticks > 0);
+        self.restarts += u32::from(has_had_member && self.unassigned_ticks > 0);
+        self.unassigned_ticks =
+            if has_had_member { u64::from(!has_member(partition)) } else { self.unassigned_ticks + 1 };
         let has_consumer = has_member(partition) || context.is_standalone || self.is_crashing();
 
         let end = readable_end(partition);
+        self.held_ticks = if partition.first_open_offset == Some(self.end) { self.held_ticks + 1 } else { 0 };
         let mut movement = Movement::None;
-        if committed > self.committed {
-            let offsets = committed.min(end).saturating_sub(self.committed);
+        if let Some((committed, before)) = partition.offset.zip(self.committed).filter(|(now, before)| now > before) {
+            let offsets = committed.min(end).saturating_sub(before);
             movement = Movement::Forward { offsets, waited_ticks: has_consumer.then_some(self.waited_ticks) };
-            self.committed = committed;
+            self.committed = partition.offset;
             self.measure_backlog(partition);
             self.is_draining = self.backlog > 0;
             self.ticks_since_commit = 0;
@@ -186,6 +199,6 @@ impl PartitionProgress {
 
     /// The first offset that can have an unread record.
     pub fn position(&self, partition: &GroupPartition) -> u64 {
-        self.committed.max(partition.first_offset).max(self.gap_end)
+        self.committed.unwrap_or(0).max(partition.first_offset).max(self.gap_end)
     }
 }

@@ -1,8 +1,8 @@
 //! The task that samples all topics and groups at each tick, within bounds on its memory and its disk reads.
 
+use super::Subscription;
 use super::partition::{NextRecord, WantedRead};
 use super::verdict::GroupContext;
-use super::{Subscription, Verdict};
 use crate::diagnostics::sampling::{SAMPLE_INTERVAL, Ticker};
 use crate::native::groups::describe_group;
 use crate::service::Service;
@@ -93,15 +93,17 @@ impl Sampler<'_> {
         let mut subscriptions_left = Budget::current().per_gib(SUBSCRIPTIONS_MAX);
         let mut tracked = BTreeSet::new();
         for (name, stored) in by_priority {
-            let Some(left) = partitions_left.checked_sub(stored.offsets.len()) else { continue };
-            partitions_left = left;
-            let mut group = describe_group(name, stored, topics, false, |_| true);
+            if stored.offsets.len() > partitions_left {
+                continue;
+            }
+            let mut group = describe_group(name, stored, topics, |_| true);
+            partitions_left = partitions_left.saturating_sub(group.topics.iter().map(|it| it.partitions.len()).sum());
             group.topics.truncate(subscriptions_left);
             subscriptions_left -= group.topics.len();
 
             self.sample_group(group);
             tracked.insert(name);
-            if subscriptions_left == 0 {
+            if subscriptions_left == 0 || partitions_left == 0 {
                 break;
             }
             seedlog_runtime::yield_now().await;
@@ -124,12 +126,10 @@ impl Sampler<'_> {
 
     fn sample_subscription(&self, subscription: &mut Subscription, mut topic: GroupTopic, group: &GroupContext) {
         let committed_records = subscription.progress.observe(&topic, group);
-        subscription.progress.annotate(&mut topic, self.now_ms);
-        let lag_ms = topic.partitions.iter().filter_map(|partition| partition.lag_ms).max();
-        subscription.last_verdict = Verdict { status: topic.status(), lag_ms };
+        subscription.progress.annotate(&mut topic, group.membership, self.now_ms);
+        subscription.last_status = topic.status();
 
-        let lag = topic.partitions.iter().filter_map(|partition| partition.lag).fold(0, u64::saturating_add);
-        if let Some(lag_ms) = lag_ms.filter(|_| self.has_rates) {
+        if let Some((lag, lag_ms)) = topic.lag().zip(topic.lag_ms()).filter(|_| self.has_rates) {
             subscription.hour.add(self.now_ms, [per_second(committed_records), lag as f32, lag_ms as f32]);
         }
     }

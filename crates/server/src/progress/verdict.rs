@@ -5,7 +5,8 @@
 //! the trend of the backlog decides (see `trend.rs`).
 
 use super::partition::{
-    MINUTE_TICKS, Movement, NextRecord, PartitionProgress, TICK_MS, TickContext, WantedRead, has_member, readable_end,
+    MINUTE_TICKS, Movement, NextRecord, PartitionProgress, TICK_MS, TickContext, WantedRead, committed_position,
+    has_member, readable_end,
 };
 use super::trend::{BacklogPoint, BacklogTrend};
 use seedlog_api::v1::{ConsumerStatus, Group, GroupPartition, GroupTopic};
@@ -22,10 +23,12 @@ const UNKNOWN_STALL_TICKS: u64 = 3 * MINUTE_TICKS;
 const WAIT_PERIOD_TICKS: u64 = 60 * MINUTE_TICKS;
 /// A topic has no consumer when none of its partitions has had a member for this long. A rebalance is shorter.
 const UNASSIGNED_TICKS: u64 = 3;
+/// A transaction blocks a group after this long. Most are over much sooner.
+const BLOCKED_TICKS: u64 = 2;
 
 #[derive(Default)]
 pub struct TopicProgress {
-    /// The partitions with a committed offset, by number.
+    /// By number.
     partitions: BTreeMap<u32, PartitionProgress>,
     ticks: u64,
     last_commit_tick: u64,
@@ -35,20 +38,42 @@ pub struct TopicProgress {
     appended_to_backlog: u64,
     /// For how many ticks no partition has had a member.
     unassigned_ticks: u64,
-    /// For how many ticks a member has had a partition with records, but without a committed offset.
-    uncommitted_ticks: u64,
-    /// Whether the commits come from consumers that are not members of the group, as those of Flink do.
-    is_standalone: bool,
+    /// Whether the group has had members for other topics, but not for this one, when it last had any.
+    is_unsubscribed: bool,
+    /// The group's generation at the last tick.
+    generation: u32,
+    /// The number of ticks with a commit since the group last had a member.
+    memberless_commits: u64,
+}
+
+/// Whether a group has members.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Membership {
+    Present,
+    Left,
+    /// Only operators and standalone consumers have used the group.
+    Never,
 }
 
 /// What a topic needs to know about its whole group at one tick.
 pub struct GroupContext {
     now_ms: u64,
-    has_members: bool,
-    has_ever_had_members: bool,
+    pub membership: Membership,
+    generation: u32,
+    has_assignments: bool,
     /// The members that are working off a backlog, with the ticks since their last commit there. The empty id stands
     /// for a standalone consumer.
     busy_members: BTreeMap<String, u64>,
+}
+
+impl Membership {
+    pub fn of(group: &Group) -> Membership {
+        match group.generation {
+            _ if !group.members.is_empty() => Membership::Present,
+            0 => Membership::Never,
+            _ => Membership::Left,
+        }
+    }
 }
 
 impl GroupContext {
@@ -71,8 +96,13 @@ impl GroupContext {
                 }
             }
         }
-        let has_members = !group.members.is_empty();
-        GroupContext { now_ms, has_members, has_ever_had_members: group.generation > 0, busy_members }
+        GroupContext {
+            now_ms,
+            membership: Membership::of(group),
+            generation: group.generation,
+            has_assignments: group.topics.iter().flat_map(|topic| &topic.partitions).any(has_member),
+            busy_members,
+        }
     }
 
     /// Whether the consumer of `partition` has worked off a backlog within the last `ticks`.
@@ -128,38 +158,57 @@ impl TopicProgress {
         } else if advanced > 0 {
             self.waits.commits += 1;
             self.last_commit_tick = self.ticks;
-            // A member that leaves commits for the last time, so a commit without members counts only after a pause.
-            self.is_standalone = !group.has_members && self.unassigned_ticks > 1;
+            self.memberless_commits += u64::from(group.membership != Membership::Present);
             let backlog = self.partitions.values().map(|it| it.backlog).fold(0, u64::saturating_add);
             self.trend.add(BacklogPoint { tick: self.ticks, backlog, appended: self.appended_to_backlog });
         }
-        if !self.partitions.is_empty() && !topic.partitions.iter().any(|it| self.unread_offset(it).is_some()) {
+        let is_unread = |it: &GroupPartition| self.is_read(it, group.membership) && self.unread_offset(it).is_some();
+        if topic.partitions.iter().any(|it| it.offset.is_some()) && !topic.partitions.iter().any(is_unread) {
             self.trend = BacklogTrend::keeping_up();
         }
+        self.generation = group.generation;
         advanced
     }
 
     fn observe_membership(&mut self, topic: &GroupTopic, group: &GroupContext) {
         let is_assigned = topic.partitions.iter().any(has_member);
         self.unassigned_ticks = if is_assigned { 0 } else { self.unassigned_ticks + 1 };
-
-        let is_overdue = |it: &GroupPartition| is_uncommitted(it) && !group.is_busy_within(it, u64::MAX);
-        self.uncommitted_ticks = if topic.partitions.iter().any(is_overdue) { self.uncommitted_ticks + 1 } else { 0 };
-
-        if self.is_standalone && group.has_members {
-            // The last commit was an operator's, and the new members have not waited yet.
-            self.partitions.values_mut().for_each(PartitionProgress::end_wait);
+        if group.has_assignments {
+            self.is_unsubscribed = !is_assigned;
         }
-        self.is_standalone = !group.has_members && (self.is_standalone || !group.has_ever_had_members);
+        if group.membership == Membership::Present {
+            if self.memberless_commits > 0 || self.generation == 0 {
+                // The last commit was an operator's, and the new members have not waited yet.
+                self.partitions.values_mut().for_each(PartitionProgress::end_wait);
+            }
+            self.memberless_commits = 0;
+        }
+    }
+
+    /// Whether the commits come from consumers that are not members of the group, as those of Flink do. If the group
+    /// has had members, the first few are rather those of a leaving member and of an operator.
+    fn is_standalone(&self, membership: Membership) -> bool {
+        match membership {
+            Membership::Present => false,
+            Membership::Left => self.memberless_commits > KNOWN_COMMITS_MIN,
+            Membership::Never => true,
+        }
+    }
+
+    /// Whether the partition is the group's to read. A standalone consumer chooses its partitions.
+    fn is_read(&self, partition: &GroupPartition, membership: Membership) -> bool {
+        partition.offset.is_some() || !self.is_standalone(membership) || self.memberless_commits < KNOWN_COMMITS_MIN
     }
 
     fn observe_partitions(&mut self, topic: &GroupTopic, group: &GroupContext) -> Vec<Movement> {
         let mut before = std::mem::take(&mut self.partitions);
         let mut movements = Vec::new();
         for partition in &topic.partitions {
-            let Some(committed) = partition.offset else { continue };
+            if !self.is_read(partition, group.membership) {
+                continue;
+            }
             let Some(mut progress) = before.remove(&partition.partition) else {
-                self.partitions.insert(partition.partition, PartitionProgress::new(partition, committed));
+                self.partitions.insert(partition.partition, PartitionProgress::new(partition));
                 continue;
             };
             if progress.backlog > 0 {
@@ -167,10 +216,11 @@ impl TopicProgress {
             }
             let context = TickContext {
                 now_ms: group.now_ms,
-                is_standalone: self.is_standalone,
+                is_standalone: self.is_standalone(group.membership),
                 is_consumer_busy: group.is_busy_within(partition, progress.ticks_since_commit),
+                has_rebalanced: group.generation != self.generation && !self.is_unsubscribed,
             };
-            movements.push(progress.observe(partition, committed, context));
+            movements.push(progress.observe(partition, context));
             self.partitions.insert(partition.partition, progress);
         }
         movements
@@ -188,70 +238,84 @@ impl TopicProgress {
         }
     }
 
-    /// Sets the status of `topic`, and the `lag_ms` and `stalled_ms` of its partitions. The offsets in `topic` may be
-    /// newer than the last tick.
-    pub fn annotate(&self, topic: &mut GroupTopic, now_ms: u64) {
-        for partition in topic.partitions.iter_mut().filter(|it| it.offset.is_some()) {
+    /// Sets the status of `topic`, the `lag_ms` and `stalled_ms` of its partitions, and the `lag` of those without an
+    /// offset. The offsets in `topic` may be newer than the last tick.
+    pub fn annotate(&self, topic: &mut GroupTopic, membership: Membership, now_ms: u64) {
+        let has_consumer = self.has_consumer(membership);
+        let mut status = ConsumerStatus::CaughtUp;
+        for partition in topic.partitions.iter_mut().filter(|it| self.is_read(it, membership)) {
+            partition.lag = Some(partition.next_offset.saturating_sub(committed_position(partition)));
             let progress = self.partitions.get(&partition.partition);
             let Some(position) = self.unread_offset(partition) else {
                 partition.lag_ms = Some(0);
+                status = status.worse(status_at_end(partition, progress, has_consumer));
                 continue;
             };
             partition.lag_ms = progress.and_then(|progress| progress.lag_ms(position, now_ms));
-            let stalled = progress.filter(|it| partition.offset == Some(it.committed) && self.is_stalled(it));
-            partition.stalled_ms = stalled.map(|progress| progress.waited_ticks * TICK_MS);
+
+            let unchanged = progress.filter(|it| it.committed == partition.offset);
+            let of_partition = self.status_with_backlog(partition, unchanged, has_consumer);
+            if of_partition == ConsumerStatus::Stalled {
+                partition.stalled_ms = unchanged.map(|progress| progress.waited_ticks * TICK_MS);
+            }
+            status = status.worse(of_partition);
         }
-        topic.set_status(self.status_of_offsets(topic).max(self.status_without_offsets(topic)));
+        topic.set_status(status);
     }
 
-    /// The status of the partitions that have a committed offset.
-    fn status_of_offsets(&self, topic: &GroupTopic) -> ConsumerStatus {
-        if topic.partitions.iter().any(|it| it.stalled_ms.is_some()) {
-            ConsumerStatus::Stalled
-        } else if !topic.partitions.iter().any(|it| self.unread_offset(it).is_some()) {
-            ConsumerStatus::CaughtUp
-        } else if !self.has_consumer() {
-            ConsumerStatus::Stopped
-        } else {
-            self.trend.status()
+    /// The status of a partition with records to read. `unchanged` is absent if it has a commit since the last tick.
+    fn status_with_backlog(
+        &self,
+        partition: &GroupPartition,
+        unchanged: Option<&PartitionProgress>,
+        has_consumer: bool,
+    ) -> ConsumerStatus {
+        let waited_ticks = unchanged.map_or(0, |progress| progress.waited_ticks);
+        let is_overdue = waited_ticks >= self.waits.stall_ticks();
+        if unchanged.is_some_and(PartitionProgress::is_crashing) && waited_ticks >= STALL_TICKS_MIN {
+            return ConsumerStatus::Stalled;
+        }
+        match partition.offset {
+            _ if !has_consumer => ConsumerStatus::Stopped,
+            Some(_) if is_overdue => ConsumerStatus::Stalled,
+            None if is_overdue => ConsumerStatus::NotCommitting,
+            None if waited_ticks > 0 || unchanged.is_none() => self.trend.status().worse(ConsumerStatus::Measuring),
+            _ => self.trend.status(),
         }
     }
 
-    fn status_without_offsets(&self, topic: &GroupTopic) -> ConsumerStatus {
-        if !topic.partitions.iter().any(is_uncommitted) {
-            ConsumerStatus::CaughtUp
-        } else if self.uncommitted_ticks < self.waits.stall_ticks() {
-            ConsumerStatus::Measuring
-        } else {
-            ConsumerStatus::NotCommitting
+    fn has_consumer(&self, membership: Membership) -> bool {
+        if !self.is_standalone(membership) {
+            return membership == Membership::Present && self.unassigned_ticks < UNASSIGNED_TICKS;
         }
-    }
-
-    fn is_stalled(&self, progress: &PartitionProgress) -> bool {
-        progress.waited_ticks >= self.waits.stall_ticks() && (self.has_consumer() || progress.is_crashing())
-    }
-
-    /// Only its commits show that a standalone consumer runs.
-    fn has_consumer(&self) -> bool {
-        if self.is_standalone {
-            let is_recent = self.ticks - self.last_commit_tick < self.waits.stall_ticks();
-            is_recent || self.partitions.values().all(|it| it.waited_ticks < self.waits.stall_ticks())
-        } else {
-            self.unassigned_ticks < UNASSIGNED_TICKS
-        }
+        // Only its commits show that a standalone consumer runs.
+        let is_recent = self.ticks - self.last_commit_tick < self.waits.stall_ticks();
+        is_recent || self.partitions.values().all(|it| it.waited_ticks < self.waits.stall_ticks())
     }
 
     /// The offset from which the group has records to read, if it has any.
     fn unread_offset(&self, partition: &GroupPartition) -> Option<u64> {
-        let committed = partition.offset?;
-        let progress = self.partitions.get(&partition.partition).filter(|it| it.committed <= committed);
-        let position = committed.max(progress.map_or(partition.first_offset, |it| it.position(partition)));
+        let progress = self.partitions.get(&partition.partition).filter(|it| it.committed <= partition.offset);
+        let position = committed_position(partition).max(progress.map_or(0, |it| it.position(partition)));
         (position < readable_end(partition)).then_some(position)
     }
 }
 
-fn is_uncommitted(partition: &GroupPartition) -> bool {
-    has_member(partition) && partition.has_unknown_lag()
+/// The status of a partition without a record that the group could read now.
+fn status_at_end(
+    partition: &GroupPartition,
+    progress: Option<&PartitionProgress>,
+    has_consumer: bool,
+) -> ConsumerStatus {
+    if partition.first_open_offset.is_none() || partition.lag == Some(0) {
+        ConsumerStatus::CaughtUp
+    } else if !has_consumer {
+        ConsumerStatus::Stopped
+    } else if progress.is_some_and(|it| it.held_ticks >= BLOCKED_TICKS) {
+        ConsumerStatus::Blocked
+    } else {
+        ConsumerStatus::KeepingUp
+    }
 }
 
 #[cfg(test)]

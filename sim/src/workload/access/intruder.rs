@@ -250,7 +250,7 @@ async fn try_access_call(call: &str, mut admin: AdminClient<Channel>) -> Result<
         "SetUser" => admin.set_user(SetUserRequest { name, password: "stolen".into(), replace: true }).await.map(drop),
         "ListUsers" => admin.list_users(ListUsersRequest {}).await.map(drop),
         "SetQuota" => admin.set_quota(SetQuotaRequest::default()).await.map(drop),
-        "ListClients" => admin.list_clients(ListClientsRequest {}).await.map(drop),
+        "ListClients" => admin.list_clients(ListClientsRequest::default()).await.map(drop),
         "DeleteUser" => admin.delete_user(DeleteUserRequest { name }).await.map(drop),
         "CreateAcls" => admin.create_acls(CreateAclsRequest { acls }).await.map(drop),
         "ListAcls" => admin.list_acls(ListAclsRequest::default()).await.map(drop),

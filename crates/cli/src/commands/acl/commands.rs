@@ -2,10 +2,11 @@
 
 use super::notation::{has_same_resource, name_pattern, operation_name, principal_text, resource_flag_name};
 use super::selection::{operations_on, parse_pattern, parse_topic_pattern};
+use seedlog_runtime::text::shell_word;
 use seedlog_state::access::{Binding, Operation, ResourceType};
 
 pub fn add_user_command(user: &str) -> String {
-    format!("seedlog user add {}{}", if user.starts_with('-') { "-- " } else { "" }, quoted(user))
+    format!("seedlog user add {}{}", if user.starts_with('-') { "-- " } else { "" }, shell_word(user))
 }
 
 /// Whether a command creates exactly this ACL.
@@ -23,21 +24,16 @@ pub fn allow_commands(acls: &[Binding]) -> Vec<String> {
     let command = |acls: &[Binding]| {
         let first = &acls[0];
         let name = principal_text(&first.principal);
-        let principal = quoted(&if name.starts_with('-') { first.principal.to_string() } else { name });
+        let principal = shell_word(if name.starts_with('-') { first.principal.to_string() } else { name });
         let operations = Vec::from_iter(acls.iter().map(|acl| operation_name(acl.operation))).join(",");
         let flag = resource_flag_name(first.resource_type);
         let resource = match first.resource_type {
             ResourceType::Cluster => format!("--{flag}"),
-            _ => format!("--{flag}={}", quoted(&name_pattern(first))),
+            _ => format!("--{flag}={}", shell_word(name_pattern(first))),
         };
         format!("seedlog acl allow {principal} --operation {operations} {resource}")
     };
     acls.chunk_by(|one, other| one.principal == other.principal && has_same_resource(one, other)).map(command).collect()
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|character| character.is_ascii_alphanumeric() || "._-=:@".contains(character));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]
@@ -55,7 +51,7 @@ mod tests {
         };
         assert_eq!(
             allow_commands(&[acl("a", true, Operation::Read), acl("a", true, Operation::Delete)]),
-            [r"seedlog acl allow 'User:-o'\''$x' --operation read,delete --group='a*'"]
+            [r#"seedlog acl allow "User:-o'"'$x' --operation read,delete --group='a*'"#]
         );
         let names = [("*", false), ("*", true), ("a*", false), ("a,b", false)];
         let expressible = names.map(|(name, is_prefix)| has_allow_command(&acl(name, is_prefix, Operation::Read)));

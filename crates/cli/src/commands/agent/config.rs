@@ -202,13 +202,13 @@ impl Settings {
         let at = |host: &str, port| HostPort { host: host.to_owned(), port };
         if let Some(ip) = &self.advertise_ip {
             config.gossip_advertised = Some(ip.value);
-            let host = self.advertise_host.as_ref().map(|host| host.value.clone());
+            let host = self.advertise_host.as_ref().map(|host| host.value.0.clone());
             config.rpc_advertised = Some(host.unwrap_or_else(|| ip.value.to_string()));
             return Ok(());
         }
 
         let (host, from) = match &self.advertise_host {
-            Some(host) => (host.value.clone(), &host.from),
+            Some(host) => (host.value.0.clone(), &host.from),
             // The node listens on all addresses: other nodes use the machine's name. A single node needs no name.
             None if listen_at.ip().is_unspecified() => {
                 let host = machine_name();

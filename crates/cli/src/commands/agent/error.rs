@@ -11,6 +11,8 @@ use std::path::PathBuf;
 pub enum SettingError {
     #[error("cannot read the configuration file {} ({source_of}): {error}", path.display(), source_of = .from)]
     Unreadable { path: PathBuf, from: SettingSource, error: std::io::Error },
+    #[error("cannot read the configuration file {}: {error}", path.display())]
+    Encoding { path: PathBuf, error: seedlog_runtime::text::UnknownEncoding },
     #[error("the configuration file {} must end in .yaml, .yml or .toml, which determines its format", path.display())]
     Extension { path: PathBuf },
     #[error("the configuration file {} is not valid {format}: {message}", path.display())]

@@ -1,10 +1,8 @@
 //! Reads the configuration file into names and values. `layers.rs` checks them.
 
-// Only the log's files must be accessed through the runtime's disk. The configuration file is read directly.
-#![allow(clippy::disallowed_methods)]
-
 use super::error::SettingError;
 use super::source::SettingSource;
+use seedlog_runtime::text;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,7 +25,11 @@ impl ConfigFile {
         };
         let read = || {
             let unreadable = |error| SettingError::Unreadable { path: path.to_owned(), from, error };
-            std::fs::read_to_string(path).map_err(unreadable)
+            let content = text::read_file(path).map_err(unreadable)?;
+            // Only a comment may have characters of another encoding.
+            let checked =
+                content.lines().filter(|line| !line.trim_start().starts_with('#')).try_for_each(text::check_decoded);
+            checked.map(|()| content).map_err(|error| SettingError::Encoding { path: path.to_owned(), error })
         };
         let whole: Json = match path.extension().and_then(|extension| extension.to_str()) {
             Some("yaml" | "yml") => {

@@ -3,8 +3,10 @@
 use super::error::SettingError;
 use super::layers::Setting;
 use super::settings::Settings;
+use crate::password;
+use seedlog_runtime::{text, tls};
 use seedlog_schemas::{BadRegistrySettings, HttpRegistry, RegistrySettings, SchemaRegistry};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// An optional setting that names a file.
@@ -27,8 +29,8 @@ impl Settings {
         };
         let settings = RegistrySettings {
             url: url.value.0.clone(),
-            credentials: credentials.read()?,
-            ca_pem: ca.read()?.map(String::into_bytes),
+            credentials: credentials.read(read_credentials)?,
+            ca_pem: ca.read(|path| tls::read_pem(path).map_err(|error| error.to_string()))?.map(String::into_bytes),
         };
 
         let registry = HttpRegistry::new(&settings).map_err(|bad| {
@@ -45,17 +47,17 @@ impl Settings {
 }
 
 impl FileSetting<'_> {
-    #[expect(clippy::disallowed_methods, reason = "the simulation has no schema registry")]
-    fn read(&self) -> Result<Option<String>, SettingError> {
+    fn read(&self, read: fn(&Path) -> Result<String, String>) -> Result<Option<String>, SettingError> {
         let Some(Setting { value: path, from }) = self.given else { return Ok(None) };
-        std::fs::read_to_string(path).map(Some).map_err(|error| {
-            let why = format!("cannot read {}: {error}", path.display());
-            SettingError::SchemaRegistry { name: self.name, from: from.clone(), why }
-        })
+        read(path).map(Some).map_err(|why| SettingError::SchemaRegistry { name: self.name, from: from.clone(), why })
     }
 
     /// An error about this setting, if it is given.
     fn error(&self, why: &str) -> Option<SettingError> {
         Some(SettingError::SchemaRegistry { name: self.name, from: self.given?.from.clone(), why: why.to_owned() })
     }
+}
+
+fn read_credentials(path: &Path) -> Result<String, String> {
+    password::single_line(text::read_file(path)).map_err(|why| format!("cannot read {}: {why}", path.display()))
 }

@@ -6,7 +6,7 @@ use super::error::SettingError;
 use super::file::ConfigFile;
 use super::layers::{Overrides, PrintableSetting, Setting, SettingField, SettingLayers, source_of};
 use super::source::SettingSource;
-use super::value::{HostNames, MaybeHostPort, NodeNames, SettingValue as _, Url};
+use super::value::{Host, HostNames, MaybeHostPort, NodeNames, SettingValue as _, Url};
 use crate::host_port::HostPort;
 use crate::moment::Age;
 use crate::size::Size;
@@ -60,9 +60,9 @@ settings! {
     "Network" {
         /// Address to listen on for gossip (UDP); gRPC uses the same host
         bind_addr: Setting<HostPort> = loopback(8401);
-        /// Host name or address advertised to other nodes and clients (Kafka's advertised.listeners) [default: the
-        /// host of bind-addr]
-        advertise_host: Option<Setting<String>>;
+        /// Host name or address advertised to other nodes and clients (the host in Kafka's advertised.listeners)
+        /// [default: the host of bind-addr]
+        advertise_host: Option<Setting<Host>>;
         /// IP address advertised to other nodes for gossip [default: advertise-host, resolved at startup]
         advertise_ip: Option<Setting<IpAddr>>;
         /// Address advertised to external clients: a single address, such as a load balancer; a pattern, such as

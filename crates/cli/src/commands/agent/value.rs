@@ -76,6 +76,10 @@ pub struct MaybeHostPort(pub Option<HostPort>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeNames(pub Vec<String>);
 
+/// A host name or an IP address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Host(pub String);
+
 /// Names of hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);
@@ -105,7 +109,7 @@ macro_rules! values {
 }
 
 values! {
-    PathBuf: Path, "PATH", "a path", (|text| (!text.is_empty()).then(|| text.into())), (|it| it.display().to_string());
+    PathBuf: Path, "PATH", "a path; it may begin with ~/, but variables are not expanded", crate::local_path::expand, (|it| it.display().to_string());
     String: Text, "NAME", "text", parse_text, Self::to_string;
     bool: Switch, "true|false", "true or false", parse_switch, Self::to_string;
     u16: Number, "PORT", "a port, 0 to 65535", parse_text, Self::to_string;
@@ -128,6 +132,8 @@ values! {
         parse_list, (|it| it.iter().map(HostPort::to_string).collect::<Vec<_>>().join(","));
     NodeNames: List, "NAME,..", "a list of names, such as node-1,node-2,node-3",
         (|text| parse_list(text).map(Self)), (|it| it.0.join(","));
+    Host: Text, "HOST", "a host name or an IP address, without a scheme or a port; see rpc-port and advertise-client-addr",
+        (|text| is_host(text).then(|| Self(text.to_owned()))), (|it| it.0.clone());
     HostNames: List, "NAME,..", "a list of host names without ports, such as seedlog.example,node-1",
         (|text| parse_list::<String>(text).filter(|all| all.iter().all(|it| is_host(it))).map(Self)), (|it| it.0.join(","));
 }

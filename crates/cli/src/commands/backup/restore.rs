@@ -13,6 +13,7 @@ use seedlog_agent::NewCluster;
 use seedlog_backup::{RestorePoint, RestoreSummary, plan};
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::disk::{Disk, RealDisk};
+use seedlog_runtime::text::shell_word;
 use seedlog_runtime::{blocking, clock};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -121,7 +122,7 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
          seedlog agent --data-dir {}\n",
         report::topics_table(&topics),
         moment::format_timestamp(time_ms as i64),
-        dir.display(),
+        shell_word(dir.display()),
     );
     output::change(format, &as_json, &text)
 }

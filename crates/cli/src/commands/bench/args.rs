@@ -50,7 +50,7 @@ Examples:
   seedlog bench --addr 127.0.0.1:8400 --duration 30 --output json | jq .records_per_s")]
 pub struct BenchArgs {
     /// gRPC address of a running node [default: a temporary node on loopback]
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::connect::server_addr)]
     #[arg(short = 'b', aliases = crate::connect::ADDR_ALIASES)]
     pub addr: Option<String>,
 

@@ -5,7 +5,6 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use crate::failure::Failure;
-use seedlog_runtime::text::without_bom;
 use std::fs::Permissions;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt as _;
@@ -86,8 +85,7 @@ pub fn create_dir(dir: &Path) -> Result<(), Failure> {
 }
 
 pub fn read(path: &Path) -> Result<String, Failure> {
-    let bytes = std::fs::read(path).map_err(|error| io_failure("read", path, &error))?;
-    Ok(String::from_utf8_lossy(without_bom(&bytes)).into_owned())
+    seedlog_runtime::tls::read_pem(path).map_err(Failure::new)
 }
 
 fn already_exists_failure(path: &Path) -> Failure {

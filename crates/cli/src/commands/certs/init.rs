@@ -9,6 +9,7 @@ use crate::moment::Age;
 use clap::Args;
 use rand::RngExt as _;
 use seedlog_agent::GossipKeys;
+use seedlog_runtime::text::shell_word;
 use std::path::PathBuf;
 
 /// The common name of all servers' certificates. The policy allows it the action `peer`.
@@ -106,7 +107,7 @@ pub fn create(args: &InitArgs) -> Result<Vec<PathBuf>, Failure> {
         eprintln!(
             "seedlog: the CA was replaced. Nodes that load it refuse all certificates of the old one; renew every \
              other certificate with `seedlog certs issue {} NAME --force`",
-            dir.display()
+            shell_word(dir.display())
         );
     }
     Ok(written.into_iter().map(|file| file.path).collect())

@@ -2,7 +2,7 @@
 
 use crate::connect::{self, ClusterConnection, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::moment::{Age, BadAge};
+use crate::moment::Age;
 use crate::output::{self, Output};
 use crate::question;
 use clap::Args;
@@ -75,8 +75,8 @@ impl FromStr for Delay {
     fn from_str(given: &str) -> Result<Delay, String> {
         match given.parse() {
             Ok(Age(ms)) => Ok(Delay { ms: Some(ms) }),
-            Err(BadAge) if ["never", "none"].contains(&given) => Ok(Delay { ms: None }),
-            Err(BadAge) => Err(format!("{BadAge}, or `never`")),
+            Err(_) if ["never", "none"].contains(&given) => Ok(Delay { ms: None }),
+            Err(error) => Err(format!("{error}, or `never`")),
         }
     }
 }

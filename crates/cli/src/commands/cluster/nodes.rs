@@ -1,10 +1,11 @@
 //! `seedlog cluster nodes`: the members of the cluster, which of them leads, and how far the others are behind.
 
-use crate::commands::status::{self, NodeStatus};
+use crate::commands::status;
 use crate::connect::Connection;
 use crate::failure::Exit;
 use crate::output::{self, Output};
 use crate::table::{or_dash, table};
+use seedlog_api::health::{NodeRole, NodeStatus};
 use serde_json::{Value, json};
 
 pub const HELP: &str = "\
@@ -29,7 +30,7 @@ fn as_text(members: &[NodeStatus]) -> String {
     let row = |member: &NodeStatus| {
         let id = member.listed.id.clone();
         let addr = member.listed.rpc_addr.clone();
-        [id, member.name(), member.role.to_owned(), addr, or_dash(member.lag)]
+        [id, member.name().to_owned(), member.role.name().to_owned(), addr, or_dash(member.lag)]
     };
     table(["ID", "NAME", "ROLE", "ADDRESS", "LAG"], members.iter().map(row))
 }
@@ -39,8 +40,8 @@ fn as_json(member: &NodeStatus) -> Value {
         "id": member.listed.id,
         "name": member.listed.name,
         "rpc_addr": member.listed.rpc_addr,
-        "is_leader": member.listed.is_leader,
-        "role": member.role,
+        "is_leader": member.role == NodeRole::Leader,
+        "role": member.role.name(),
         "matched_index": member.listed.matched_index,
         "lag": member.lag,
     })

@@ -18,13 +18,14 @@ use seedlog_schemas::{BadFieldCondition, FieldCondition};
 Reads all partitions of the topic unless --partition is given. Records are ordered within a partition, but not
 across partitions. --from and --until apply to each partition; -n and --max-bytes apply to the total.
 
-A time refers to the timestamps of the records, as in Kafka. In each partition, --from starts at the first record with
-that timestamp or a later one, and --until stops before the first such record. Give the time in RFC 3339 format
-(2026-11-24T10:00:00Z), as a Unix timestamp (@1764000000) or relative to now (-1h).
+A time refers to the timestamps of the records. The command prints exactly the records in the time range, even if their
+timestamps are out of order, so with --until TIME it reads to the end of each partition. With --follow or --group, --from
+only chooses where to start, as in Kafka. Give the time with its zone (2026-11-24T10:00:00Z, '2026-11-24 10:00 UTC'), as
+a Unix timestamp (@1764000000) or relative to now (-1h).
 
-With --key, --search or --where, the nodes search the existing records and send only the matches. Times then apply to
-each single record, even if timestamps are out of order. The last line on stderr says how much was searched. A search
-needs a leader, and does not work with --follow or --group.
+With --key, --search or --where, the nodes search the existing records and send only the matches. The last line on
+stderr says how much was searched. A search needs a leader, and does not work with --follow or --group. --where joins
+comparisons (=, !=, <, <=, >, >=) with `and`.
 
 With --decode, keys and values in Confluent's wire format (Avro, Protobuf or JSON Schema) are printed as JSON, and
 --key and --search also match this JSON. The nodes need the setting schema-registry. A record that cannot be decoded is
@@ -64,7 +65,7 @@ Examples:
   seedlog consume orders --key order-1042 --json       the records of one key, with partition and offset
   seedlog consume orders --search refund --from -2h --until -1h
   seedlog consume orders --decode --follow             Avro or Protobuf records as JSON
-  seedlog consume orders --where 'customer.id = 42'
+  seedlog consume orders --where 'customer.id = 42 and items[0].price > 10'
   seedlog consume -t orders --format '%p %o %T %k %s\\n'
   seedlog consume --follow --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400
   seedlog consume --from -1h --follow                  the last hour, and then new records
@@ -106,7 +107,7 @@ pub struct ConsumeArgs {
     )]
     pub from: StartPosition,
 
-    /// Stop each partition before this offset or time, or at its end if that comes first
+    /// Print only the records before this offset or time
     #[arg(long, value_name = "END", allow_hyphen_values = true, conflicts_with_all = ["follow", "group"])]
     pub until: Option<EndPosition>,
 
@@ -119,8 +120,8 @@ pub struct ConsumeArgs {
     #[arg(conflicts_with_all = ["follow", "group"])]
     pub search: Option<String>,
 
-    /// Print only the records whose value has this field, such as 'customer.id = 42'; implies --decode
-    #[arg(long = "where", value_name = "FIELD = VALUE", value_parser = field_condition)]
+    /// Print only the records whose value meets this condition, such as 'customer.id = 42'; implies --decode
+    #[arg(long = "where", value_name = "CONDITION", value_parser = field_condition)]
     #[arg(conflicts_with_all = ["follow", "group"])]
     pub field_condition: Option<String>,
 

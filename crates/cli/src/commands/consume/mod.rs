@@ -82,7 +82,7 @@ async fn consume(args: &ConsumeArgs, span: Option<TraceContext>, format: Output)
     }
 
     match open_confirmed(args, found, span.clone()).await {
-        Ok(source) => print(source.until(args.until), quota, &layout).await?,
+        Ok(source) => print(source, quota, &layout).await?,
         // The client has retried for the whole timeout, so this is more than an election.
         Err(cause) if cause.is_transient() => return print_unconfirmed(args, span, quota, &layout, cause).await,
         Err(failure) => return Err(failure),
@@ -105,8 +105,7 @@ async fn open_confirmed(
     span: Option<TraceContext>,
 ) -> Result<RecordSource, Failure> {
     let cluster = connect_to_topic(args, found, span).await?;
-    let addr = args.cluster.servers.format_addrs();
-    RecordSource::open(&cluster, &args.topic, &addr, args.partition, args.from, args.follow).await
+    RecordSource::open(&cluster, args).await
 }
 
 /// Prints the records in groups, because each group takes a request for its decoding.
@@ -116,10 +115,8 @@ async fn print_decoded(
     mut quota: PrintQuota,
     layout: &RecordLayout,
 ) -> Result<(), Failure> {
-    let addr = args.cluster.servers.format_addrs();
-    let source = RecordSource::open(&cluster, &args.topic, &addr, args.partition, args.from, args.follow).await?;
-    let records =
-        stream::unfold(source.until(args.until), async |mut source| Some((source.next().await.transpose()?, source)));
+    let source = RecordSource::open(&cluster, args).await?;
+    let records = stream::unfold(source, async |mut source| Some((source.next().await.transpose()?, source)));
     let mut groups = pin!(records.try_ready_chunks(DECODED_RECORDS_MAX));
 
     let mut decoder = RecordDecoder::new(cluster, args);
@@ -160,8 +157,8 @@ async fn print_unconfirmed(
     tracing::warn!("no leader has confirmed the topic; reading the committed records that {addr} has");
 
     let client = client.in_span(span).topic(&args.topic);
-    let printed = match RecordSource::open_local(&client, &addr, args.partition, args.from).await {
-        Ok(source) => print(source.until(args.until), quota, layout).await,
+    let printed = match RecordSource::open_local(&client, &addr, args).await {
+        Ok(source) => print(source, quota, layout).await,
         Err(failure) => Err(failure),
     };
 

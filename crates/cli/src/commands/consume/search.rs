@@ -11,9 +11,11 @@ use super::until::EndPosition;
 use crate::failure::{Failure, INTERRUPTED};
 use crate::output::{StdoutState, counted};
 use crate::signals::Signals;
-use crate::{moment, progress};
-use seedlog_client::{Bookmarks, Cluster, SearchRange, SearchRequest};
+use crate::{moment, printable, progress};
+use seedlog_client::{Bookmarks, Cluster, SearchRange, SearchRequest, SearchResponse};
 use seedlog_runtime::{clock, select};
+use seedlog_schemas::FieldCondition;
+use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 
 /// The most matches in one step.
@@ -35,6 +37,9 @@ struct TopicSearch {
     /// The number of records that may match but could not be decoded, and the first reason.
     undecoded_records: u64,
     decode_error: String,
+    has_transient_decode_error: bool,
+    /// For each field of the condition, whether a record has had it.
+    was_field_found: BTreeMap<String, bool>,
     found: u64,
     /// Whether all offsets are searched and all matches are printed.
     is_complete: bool,
@@ -55,7 +60,10 @@ pub async fn run(args: &ConsumeArgs, topic: &Cluster, quota: PrintQuota, layout:
         let _ =
             writeln!(io::stderr(), "seedlog: the records seem to name a schema; --decode also searches their fields");
     }
-    let _ = writeln!(io::stderr(), "seedlog: {}", search.summary(&args.topic));
+    let _ = writeln!(io::stderr(), "seedlog: {}", printable::line(search.summary(&args.topic)));
+    if ended.is_ok() && search.has_transient_decode_error {
+        return Err(Failure::new("the search may have missed records, because their schemas are not available now"));
+    }
     ended
 }
 
@@ -65,6 +73,7 @@ impl TopicSearch {
         let cluster = cluster.with_bookmarks(Bookmarks::default());
         let topic = cluster.info().await.map_err(|error| Failure::call(&addr, error))?;
         let cluster = cluster.topic_id(topic.id);
+        args.until.map_or(Ok(()), |until| until.check_is_no_unix_time(&topic))?;
 
         let now_ms = clock::wall_ms();
         let mut request = SearchRequest {
@@ -110,6 +119,8 @@ impl TopicSearch {
             held_back_offsets: 0,
             undecoded_records: 0,
             decode_error: String::new(),
+            has_transient_decode_error: false,
+            was_field_found: BTreeMap::new(),
             found: 0,
             is_complete: false,
         })
@@ -139,15 +150,7 @@ impl TopicSearch {
             self.request.max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
             let step = self.cluster.search(self.request.clone()).await;
             let mut step = step.map_err(|error| Failure::call(&self.addr, error))?;
-            self.searched_offsets += step.searched_offsets;
-            self.deleted_offsets += step.deleted_offsets;
-            self.held_back_offsets += step.held_back_offsets;
-            self.undecoded_records += step.undecoded_records();
-            if self.decode_error.is_empty() {
-                self.decode_error = step.decode_error;
-            }
-            self.offsets = self.searched_offsets + offset_count(&step.remaining);
-            self.request.ranges = step.remaining;
+            self.advance(&mut step)?;
             if step.records.is_empty() {
                 continue;
             }
@@ -163,6 +166,29 @@ impl TopicSearch {
             }
         }
         self.is_complete = true;
+        Ok(())
+    }
+
+    /// Adds the counts of a step, and takes its remaining ranges.
+    fn advance(&mut self, step: &mut SearchResponse) -> Result<(), Failure> {
+        let needs_new_syntax = |condition: FieldCondition| !condition.is_plain_equality();
+        if step.compared_fields.is_empty() && self.request.field_condition.parse().is_ok_and(needs_new_syntax) {
+            return Err(Failure::new("a node of version 0.2 supports only one FIELD = VALUE, without an array index"));
+        }
+        for field in &step.compared_fields {
+            *self.was_field_found.entry(field.path.clone()).or_default() |= field.was_found;
+        }
+
+        self.searched_offsets += step.searched_offsets;
+        self.deleted_offsets += step.deleted_offsets;
+        self.held_back_offsets += step.held_back_offsets;
+        self.undecoded_records += step.undecoded_records();
+        self.has_transient_decode_error |= step.has_transient_decode_error;
+        if self.decode_error.is_empty() {
+            self.decode_error.clone_from(&step.decode_error);
+        }
+        self.offsets = self.searched_offsets + offset_count(&step.remaining);
+        self.request.ranges = std::mem::take(&mut step.remaining);
         Ok(())
     }
 
@@ -185,7 +211,12 @@ impl TopicSearch {
         }
         if self.undecoded_records > 0 {
             let records = counted(self.undecoded_records, "record");
-            scope += &format!("; could not decode {records} ({})", self.decode_error);
+            scope += &format!("; could not decode {records} (first: {})", self.decode_error);
+        }
+        // The fields of a record are compared only if it has the key and the text.
+        let has_compared_all = self.is_complete && self.request.key.is_none() && self.request.text.is_empty();
+        for (path, _) in self.was_field_found.iter().filter(|(_, was_found)| has_compared_all && !**was_found) {
+            scope += &format!("; no record has a field {path:?} that can be compared");
         }
         if self.is_complete {
             format!("{found}; searched {scope}")

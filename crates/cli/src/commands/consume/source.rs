@@ -1,6 +1,7 @@
 //! [`RecordSource`] supplies the records for `seedlog consume` without a group or a search. It translates `--from` into
 //! a start for each partition and chooses a suitable reader. After a failure, it tells the user how to continue.
 
+use super::args::ConsumeArgs;
 use super::last::start_of_last;
 use super::local::SingleNodeReader;
 use super::sequential::{PartitionTail, SequentialReader};
@@ -15,12 +16,15 @@ use seedlog_client::{
 };
 use seedlog_runtime::{Task, clock};
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
+use std::ops::{Bound, Range, RangeBounds as _};
 use std::time::Duration;
 
 pub struct RecordSource {
     reader: TopicReader,
-    until: Option<EndPosition>,
+    /// Each partition ends before this offset.
+    end_offset: u64,
+    /// Records with other timestamps are left out. Timestamps need not ascend, so none of them ends a partition.
+    times_ms: (Bound<i64>, Bound<i64>),
     addr: String,
     /// Whether the topic has or may get several partitions. If so, a hint on how to continue must include `-p`.
     may_have_several_partitions: bool,
@@ -67,18 +71,13 @@ impl PartitionStart<'_> {
 }
 
 impl RecordSource {
-    /// `cluster` addresses the topic `name`, and `addr` names its nodes in errors.
+    /// `cluster` addresses the topic.
     ///
     /// # Errors
-    /// If the topic or the partition does not exist, or without `follow` if a partition ends before `from`.
-    pub async fn open(
-        cluster: &Cluster,
-        name: &str,
-        addr: &str,
-        partition: Option<u32>,
-        from: StartPosition,
-        follow: bool,
-    ) -> Result<RecordSource, Failure> {
+    /// If the topic or the partition does not exist, or without `--follow` if a partition ends before `--from`.
+    pub async fn open(cluster: &Cluster, args: &ConsumeArgs) -> Result<RecordSource, Failure> {
+        let &ConsumeArgs { topic: ref name, partition, from, follow, .. } = args;
+        let addr = &args.cluster.servers.format_addrs();
         let failed = |error| Failure::call(addr, error);
         let cluster = cluster.with_bookmarks(Bookmarks::default());
         // Only the topic `default` never gets more partitions.
@@ -108,26 +107,16 @@ impl RecordSource {
             }
             _ => None,
         };
-        Ok(RecordSource {
-            reader,
-            until: None,
-            addr: addr.to_owned(),
-            may_have_several_partitions,
-            resume_offsets,
-            _warning: warning,
-        })
+        let source = RecordSource::new(reader, args, &topic, addr, now_ms)?;
+        Ok(RecordSource { resume_offsets, _warning: warning, ..source })
     }
 
     /// The records that the node of `client`, at `addr`, has applied now. Needs no leader.
     ///
     /// # Errors
     /// If this node does not know the topic or the partition.
-    pub async fn open_local(
-        client: &Client,
-        addr: &str,
-        partition: Option<u32>,
-        from: StartPosition,
-    ) -> Result<RecordSource, Failure> {
+    pub async fn open_local(client: &Client, addr: &str, args: &ConsumeArgs) -> Result<RecordSource, Failure> {
+        let &ConsumeArgs { partition, from, .. } = args;
         let failed = |error| Failure::call(addr, error);
         let topic = client.local_info().await.map_err(failed)?;
 
@@ -145,19 +134,35 @@ impl RecordSource {
             local.add(number, partition, start);
         }
 
+        RecordSource::new(TopicReader::SingleNode(Box::new(local)), args, &topic, addr, now_ms)
+    }
+
+    fn new(
+        reader: TopicReader,
+        args: &ConsumeArgs,
+        topic: &Topic,
+        addr: &str,
+        now_ms: u64,
+    ) -> Result<RecordSource, Failure> {
+        args.until.map_or(Ok(()), |until| until.check_is_no_unix_time(topic))?;
+        let since_ms = match args.from {
+            StartPosition::Time(moment) if !args.follow => Bound::Included(moment.unix_ms(now_ms)),
+            _ => Bound::Unbounded,
+        };
+        let (end_offset, until_ms) = match args.until {
+            Some(EndPosition::Offset(offset)) => (offset, Bound::Unbounded),
+            Some(EndPosition::Time(ms)) => (u64::MAX, Bound::Excluded(ms)),
+            None => (u64::MAX, Bound::Unbounded),
+        };
         Ok(RecordSource {
-            reader: TopicReader::SingleNode(Box::new(local)),
-            until: None,
+            reader,
+            end_offset,
+            times_ms: (since_ms, until_ms),
             addr: addr.to_owned(),
             may_have_several_partitions: topic.name != DEFAULT_TOPIC,
             resume_offsets: BTreeMap::new(),
             _warning: None,
         })
-    }
-
-    /// Ends each partition at `until`. Only for a source that was opened without `follow`.
-    pub fn until(self, until: Option<EndPosition>) -> RecordSource {
-        RecordSource { until, ..self }
     }
 
     /// Waits for the next record. `None` is the end.
@@ -171,11 +176,12 @@ impl RecordSource {
                 TopicReader::Concurrent(tail) => tail.next().await.map(Some),
                 TopicReader::SingleNode(local) => local.next().await,
             };
-            let is_past = matches!((&next, self.until), (Ok(Some(record)), Some(until)) if until.is_reached_by(record));
+            let Ok(Some(record)) = &next else { break next };
             match &mut self.reader {
-                TopicReader::Sequential(parts) if is_past => parts.end_partition(),
-                TopicReader::SingleNode(local) if is_past => local.end_partition(),
-                _ => break next,
+                TopicReader::Sequential(parts) if record.offset >= self.end_offset => parts.end_partition(),
+                TopicReader::SingleNode(local) if record.offset >= self.end_offset => local.end_partition(),
+                _ if self.times_ms.contains(&record.timestamp_ms()) => break next,
+                _ => {}
             }
         };
         if let Ok(Some(record)) = &next {

@@ -1,6 +1,6 @@
 //! Where `seedlog consume` starts in each partition.
 
-use crate::moment::Moment;
+use crate::moment::{self, Moment};
 use std::str::FromStr;
 
 /// The value of `--from`.
@@ -30,10 +30,8 @@ impl FromStr for StartPosition {
         } else if let Some(Ok(count)) = given.strip_prefix('-').map(str::parse) {
             Ok(StartPosition::Last(count))
         } else {
-            Err(format!(
-                "{given:?} is neither `earliest` (or `start`), `latest` (or `end`), an offset (0, 1, 2, ...), a number \
-                 of last records (-10) nor a time (2026-11-24T10:00:00Z, @1764000000, -1h)"
-            ))
+            let others = "`earliest` (or `start`), `latest` (or `end`), an offset (0, 1, 2, ...), a number of last records (-10)";
+            Err(moment::explain_refusal(given, others))
         }
     }
 }
@@ -51,7 +49,7 @@ mod tests {
         assert_eq!("-10".parse(), Ok(StartPosition::Last(10)));
         for given in ["", "-", "--1", "first", "1.5", "18446744073709551616"] {
             let error = given.parse::<StartPosition>().unwrap_err();
-            assert!(error.starts_with(&format!("{given:?} is neither")), "{error}");
+            assert!(error.starts_with("expected `earliest`"), "{error}");
         }
         assert_eq!("@5".parse(), Ok(StartPosition::Time(Moment::At(5000))));
         assert_eq!("-2s".parse(), Ok(StartPosition::Time(Moment::Ago(2000))));

@@ -3,9 +3,12 @@
 use super::start::StartPosition;
 use crate::failure::Failure;
 use crate::moment;
-use seedlog_client::Record;
+use seedlog_client::Topic;
 use seedlog_runtime::clock;
 use std::str::FromStr;
+
+/// The Unix time of September 2001, in seconds.
+const UNIX_TIME_MIN: u64 = 1_000_000_000;
 
 /// The value of `--until`. The end is exclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,24 +19,27 @@ pub enum EndPosition {
 }
 
 impl FromStr for EndPosition {
-    type Err = &'static str;
+    type Err = String;
 
-    fn from_str(given: &str) -> Result<EndPosition, Self::Err> {
+    fn from_str(given: &str) -> Result<EndPosition, String> {
         match given.parse() {
             // `+10` is rejected, because the user may mean ten records rather than offset 10.
             Ok(StartPosition::Offset(offset)) if !given.starts_with('+') => Ok(EndPosition::Offset(offset)),
             Ok(StartPosition::Time(moment)) => Ok(EndPosition::Time(moment.unix_ms(clock::wall_ms()))),
-            _ => Err("expected an offset (0, 1, 2, ...) or a time (2026-11-24T10:00:00Z, @1764000000, -1h)"),
+            _ => Err(moment::explain_refusal(given, "an offset (0, 1, 2, ...)")),
         }
     }
 }
 
 impl EndPosition {
-    /// Whether `record` is at or past this position.
-    pub fn is_reached_by(self, record: &Record) -> bool {
+    /// Refuses an offset that is far more likely a Unix time without its `@`.
+    pub fn check_is_no_unix_time(self, topic: &Topic) -> Result<(), Failure> {
+        let end = topic.partitions.iter().map(|partition| partition.next_offset).max().unwrap_or(0);
         match self {
-            EndPosition::Offset(offset) => record.offset >= offset,
-            EndPosition::Time(ms) => record.timestamp_ms.unwrap_or(record.append_time_ms) >= ms,
+            EndPosition::Offset(offset) if offset >= UNIX_TIME_MIN && offset / 2 > end => Err(Failure::usage(format!(
+                "--until {offset} is far past the last offset, {end}; for a Unix time, write --until @{offset}"
+            ))),
+            _ => Ok(()),
         }
     }
 

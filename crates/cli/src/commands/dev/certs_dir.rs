@@ -5,6 +5,7 @@ use crate::credentials::Credentials;
 use crate::failure::Failure;
 use seedlog_client::Dialer;
 use seedlog_client::tls::TlsFiles;
+use seedlog_runtime::text::shell_word;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -34,7 +35,7 @@ impl CertsDir {
 
     /// Lines to copy into a shell: all client commands then use TLS.
     fn exports(&self) -> String {
-        let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| self.dir.join(name).display().to_string());
+        let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| shell_word(self.dir.join(name).display()));
         format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
     }
 }
@@ -53,8 +54,11 @@ pub struct NodeAddrs {
 /// Commands that append a record on one node and read it from another.
 pub fn curl_lines(append: NodeAddrs, read: NodeAddrs, certs_dir: Option<&CertsDir>) -> String {
     let curl = |NodeAddrs { rpc, http }| match certs_dir {
-        Some(_) => format!("--cacert $SEEDLOG_TLS_CA --cert $SEEDLOG_TLS_CERT --key $SEEDLOG_TLS_KEY https://{rpc}"),
-        None => http.to_string(),
+        Some(_) => format!(
+            r#"--cacert "$SEEDLOG_TLS_CA" --cert "$SEEDLOG_TLS_CERT" --key "$SEEDLOG_TLS_KEY" {}"#,
+            shell_word(format!("https://{rpc}"))
+        ),
+        None => shell_word(http),
     };
     let exports = certs_dir.map_or_else(String::new, |certs_dir| format!("  {}\n", certs_dir.exports()));
     format!(

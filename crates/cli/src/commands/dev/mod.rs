@@ -30,6 +30,7 @@ use crate::commands::agent::{self, DevOptions, Settings, environment};
 use crate::failure::Exit;
 use crate::logs::Logs;
 use crate::output::Output;
+use crate::profiles::ProfileFile;
 use crate::runtime;
 use crate::signals::Signals;
 pub use args::DevArgs;
@@ -50,6 +51,9 @@ pub fn run(args: DevArgs, given: &ArgMatches, format: Output, log: Option<&str>,
     let given = Settings::read(matches)?;
     environment::warn_of_misspelt();
     settings::check(&args, &given)?;
+    if let Ok(ProfileFile { current: Some(name), .. }) = ProfileFile::read() {
+        tracing::warn!("commands use the profile {name:?}; to reach this broker, export SEEDLOG_PROFILE=none");
+    }
     runtime::run_node(given.budget()?, async {
         let signals = Signals::install()?;
         let mut dir = DevDataDir::choose(settings::data_dir_flag(&given), args.keep)?;

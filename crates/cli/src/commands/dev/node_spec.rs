@@ -5,6 +5,7 @@ use super::settings::DevSettings;
 use crate::commands::agent::SettingSource;
 use crate::failure::Failure;
 use crate::host_port::HostPort;
+use seedlog_runtime::text::shell_word;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
@@ -27,7 +28,7 @@ impl NodeSpec {
     /// The command with which a user can start this node again. It is an ordinary agent, unless it needs more.
     pub fn restart_command(&self) -> String {
         let subcommand = if self.arguments.iter().any(|it| it == LOGIN_FLAG) { "dev node" } else { "agent" };
-        format!("seedlog {subcommand} {}", self.arguments.join(" "))
+        format!("seedlog {subcommand} {}", Vec::from_iter(self.arguments.iter().map(shell_word)).join(" "))
     }
 }
 

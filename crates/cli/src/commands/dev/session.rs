@@ -9,10 +9,10 @@ use super::proxy::Proxy;
 use super::settings::DevSettings;
 use super::{certs_dir, control, demo, fixtures, ports};
 use crate::commands::agent::SettingSource;
-use crate::commands::user::quote_for_shell;
 use crate::failure::Failure;
 use crate::logs::print_message;
 use crate::output::{self, Output};
+use seedlog_runtime::text::shell_word;
 use seedlog_runtime::{Mutex, Task};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -119,10 +119,10 @@ impl<'a> Session<'a> {
     /// The command line of this run, with the settings from the environment and with the seed.
     fn command_with_seed(&self, seed: u64) -> String {
         let variables = self.settings.common.printable.iter().filter_map(|setting| match &setting.from {
-            SettingSource::Environment(name) => Some(format!("{name}={}", quote_for_shell(setting.text.as_ref()?))),
+            SettingSource::Environment(name) => Some(format!("{name}={}", shell_word(setting.text.as_ref()?))),
             _ => None,
         });
-        let arguments = std::env::args_os().skip(1).map(|argument| quote_for_shell(&argument.to_string_lossy()));
+        let arguments = std::env::args_os().skip(1).map(|argument| shell_word(argument.display()));
         let seed_flag = self.args.seed.is_none().then(|| format!("--seed {seed}"));
         variables.chain(["seedlog".to_owned()]).chain(arguments).chain(seed_flag).collect::<Vec<_>>().join(" ")
     }

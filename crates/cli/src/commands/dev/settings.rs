@@ -135,7 +135,8 @@ impl<'a> DevSettings<'a> {
     /// As in `seedlog agent`, the advertised host is a valid name in HTTP requests.
     fn http_hosts(&self) -> Option<String> {
         let given = self.common.http_hosts.iter().flat_map(|setting| &setting.value.0);
-        let names: Vec<String> = given.chain(self.common.advertise_host.iter().map(|it| &it.value)).cloned().collect();
+        let names: Vec<String> =
+            given.chain(self.common.advertise_host.iter().map(|it| &it.value.0)).cloned().collect();
         (!names.is_empty()).then(|| names.join(","))
     }
 

@@ -2,11 +2,11 @@
 //! broker list from the bootstrap address, and then connects to each broker.
 
 use super::diagnosis::LocatedFinding;
-use crate::commands::status::{self, NodeStatus};
-use crate::connect::{self, RespondingNode, own_entry};
+use crate::connect::{self, RespondingNode};
 use crate::host_port::HostPort;
 use futures_util::future::join_all;
 use seedlog_agent::{broker_id, finding};
+use seedlog_api::health::{NoReport, NodeStatus};
 use seedlog_client::kafka::Connection;
 use seedlog_client::kafka::messages::{Broker, MetadataRequest, MetadataResponse};
 use seedlog_client::{Certainty, Dialer, Server};
@@ -45,7 +45,7 @@ pub async fn findings(
 ) -> Vec<(String, LocatedFinding)> {
     let first = &given[0];
     // A node that is not ready closes Kafka connections, and has a finding of its own.
-    let Some(own) = own_entry(&first.members).filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
+    let Some(own) = first.members.own_entry().filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
     let brokers = match fetch_metadata(&first.addr, dialer).await {
         Ok(metadata) => metadata.map(|metadata| metadata.brokers).unwrap_or_default(),
         Err(why) => {
@@ -79,7 +79,7 @@ pub async fn findings(
             working.insert(&node.id, address);
         }
     }
-    working.extend(given.iter().filter_map(|found| Some((&*own_entry(&found.members)?.id, &*found.addr))));
+    working.extend(given.iter().filter_map(|found| Some((&*found.members.own_entry()?.id, &*found.addr))));
     let advice = advice(&first.addr, members, &working);
 
     let about = |AddressProbe { address, member, outcome }: &AddressProbe<'_>| {
@@ -131,7 +131,7 @@ fn member_of<'a>(broker: &Broker, members: &'a [NodeStatus]) -> Option<&'a NodeS
 fn may_serve(member: &NodeStatus) -> bool {
     match &member.self_report {
         Ok(own) => own.not_ready.is_empty(),
-        Err(error) => error == status::UNREACHABLE && member.is_alive(),
+        Err(why) => *why == NoReport::Unreachable && member.listed.is_alive(),
     }
 }
 
@@ -159,7 +159,7 @@ async fn probe_address(address: &str, cluster_id: &str, dialer: &Dialer) -> Prob
 async fn identify(address: &str, dialer: &Dialer) -> Option<Server> {
     let client = connect::client(address, dialer).ok()?;
     let Ok(Ok(members)) = clock::timeout(RESPONSE_TIMEOUT, client.members()).await else { return None };
-    own_entry(&members).cloned()
+    members.own_entry().cloned()
 }
 
 /// Requests Kafka metadata. Returns `None` if a broker responds but provides none, as a node without a leader does.

@@ -11,6 +11,7 @@ use seedlog_auth::{Acl, Action, Identity};
 use seedlog_client::{Certainty, Finding};
 use seedlog_runtime::clock;
 use seedlog_runtime::tls::BadTlsFile;
+use seedlog_runtime::tls::read_pem;
 use std::collections::BTreeSet;
 use std::path::Path;
 use x509_parser::pem::Pem;
@@ -32,8 +33,8 @@ pub fn node_findings(certificates: &CertificateFiles, host: &str) -> Vec<Finding
 
 /// A finding if the policy does not let the node with the certificate `cert` take part in a cluster.
 pub fn missing_peer_rule_finding(cert: &Path, acl: &Acl) -> Option<Finding> {
-    let content = std::fs::read(cert).ok()?;
-    let mut pems = Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)).flatten();
+    let content = read_pem(cert).ok()?;
+    let mut pems = Pem::iter_from_buffer(content.as_bytes()).flatten();
     let identity = Identity::of_certificate(&pems.find(|pem| pem.label == "CERTIFICATE")?.contents).ok()?;
     let subject = identity.subject();
     (!acl.allows(&identity, Action::Peer, seedlog_auth::CLUSTER)).then(|| {
@@ -89,9 +90,9 @@ pub fn expiry_findings<'a>(files: impl IntoIterator<Item = &'a Path>) -> Vec<Fin
 
 /// The earliest expiry time among the certificates in a file, in milliseconds since 1970.
 fn earliest_expiry_ms(file: &Path) -> Result<i64, String> {
-    let content = std::fs::read(file).map_err(|error| error.to_string())?;
+    let content = read_pem(file).map_err(|error| error.to_string())?;
     let mut first = None;
-    for pem in Pem::iter_from_buffer(seedlog_runtime::text::without_bom(&content)) {
+    for pem in Pem::iter_from_buffer(content.as_bytes()) {
         let pem = pem.map_err(|error| format!("it is not in PEM format: {error}"))?;
         if pem.label == "CERTIFICATE" {
             let certificate = pem.parse_x509().map_err(|error| format!("it has a damaged certificate: {error}"))?;

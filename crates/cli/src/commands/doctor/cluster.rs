@@ -3,11 +3,12 @@
 
 use super::diagnosis::{LocatedFinding, NodeDiagnosis};
 use super::{addresses, certificates, compare};
-use crate::commands::status::{self, NodeStatus};
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Failure, USAGE};
+use crate::survey;
 use futures_util::future::{join, join_all};
 use seedlog_agent::finding;
+use seedlog_api::health::{HealthVerdict, NoReport, NodeStatus};
 use seedlog_client::{ApiError, Certainty, Dialer, Error, Finding};
 use seedlog_runtime::clock;
 use tonic::Code;
@@ -45,10 +46,10 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Clus
     };
 
     let first = &given[0];
-    report.members = status::discover_nodes(first.members.clone(), &dialer).await;
+    report.members = survey::ask_directly(first.members.clone(), &dialer).await;
     report.members.sort_by_key(NodeStatus::name_and_id);
     // Behind a load balancer, only the first connection leads to a known node.
-    let is_balanced = status::have_one_address(&report.members);
+    let is_balanced = survey::have_one_address(&report.members);
     let responding = report.members.iter().filter(|it| it.self_report.is_ok() && (!is_balanced || is_first(it, first)));
     let diagnoses =
         join_all(responding.map(|member| request_diagnosis(member, first, &dialer, is_balanced, with_details)));
@@ -60,9 +61,9 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Clus
         report.responses.extend(response);
     }
 
-    report
-        .findings
-        .extend(report.members.iter().filter(|it| !(is_balanced && it.is_alive())).filter_map(no_response_finding));
+    report.findings.extend(
+        report.members.iter().filter(|it| !(is_balanced && it.listed.is_alive())).filter_map(no_response_finding),
+    );
     // If an address fails for both gRPC and Kafka, keep only the Kafka finding.
     let is_repeated =
         |member: &&NodeStatus| address_findings.iter().any(|(address, _)| *address == member.listed.rpc_addr);
@@ -82,6 +83,15 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Clus
     }
 
     report.findings.extend(compare::findings(&report.members, &report.responses));
+    if report.findings.is_empty() {
+        // Behind a load balancer, only one node has been examined.
+        let verdict = HealthVerdict::of(&survey::complete_through(first, report.members.clone()).await);
+        let advice =
+            "`seedlog status` shows each node; run `seedlog doctor` where it reaches the node with the problem";
+        report.add(
+            verdict.state.has_problem().then(|| finding("UNHEALTHY", Certainty::Certain, verdict.summary, advice)),
+        );
+    }
     report.findings.sort_by_key(|located| std::cmp::Reverse(located.finding.certainty));
     Ok(report)
 }
@@ -161,7 +171,7 @@ async fn request_diagnosis(
 }
 
 fn is_first(member: &NodeStatus, first: &RespondingNode) -> bool {
-    first.members.servers.iter().any(|server| server.id == member.listed.id && connect::is_own(server))
+    first.members.servers.iter().any(|server| server.id == member.listed.id && server.is_own())
 }
 
 fn is_unreachable(error: &Error) -> bool {
@@ -172,14 +182,14 @@ fn is_unreachable(error: &Error) -> bool {
 fn no_response_finding(member: &NodeStatus) -> Option<LocatedFinding> {
     let error = member.self_report.as_ref().err()?;
     let addr = &member.listed.rpc_addr;
-    let finding = if error != status::UNREACHABLE {
+    let finding = if *error != NoReport::Unreachable {
         finding(
             "NOT_SERVING",
             Certainty::Certain,
             format!("the node is not serving yet: {error}"),
             "wait, or run `seedlog doctor --config-file FILE` on the machine of this node",
         )
-    } else if member.is_alive() {
+    } else if member.listed.is_alive() {
         finding(
             addresses::UNREACHABLE,
             Certainty::Likely,

@@ -1,8 +1,8 @@
 //! The checks of `seedlog doctor` that compare nodes: their clocks, versions, settings, gossip state and cluster ids.
 
 use super::diagnosis::{LocatedFinding, NodeDiagnosis};
-use crate::commands::status::{NodeStatus, access_findings, has_two_voters};
 use seedlog_agent::finding;
+use seedlog_api::health::{NodeStatus, access_findings, has_two_voters};
 use seedlog_client::{Certainty, Finding};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -85,7 +85,7 @@ fn two_voters_finding(members: &[NodeStatus]) -> Option<Finding> {
 
 /// Reports a node that is ready although gossip does not consider it alive.
 fn silent_gossip_finding(member: &NodeStatus) -> Option<LocatedFinding> {
-    let gossip = member.listed.gossip.as_ref().filter(|_| member.is_ready() && !member.is_alive())?;
+    let gossip = member.listed.gossip.as_ref().filter(|_| member.is_ready() && !member.listed.is_alive())?;
     let what = format!("the node is ready, but gossip cannot reach it at {}", gossip.addr);
     let advice = "open this UDP port between the nodes, and give all of them the same gossip key";
     Some(LocatedFinding {
@@ -98,7 +98,7 @@ fn silent_gossip_finding(member: &NodeStatus) -> Option<LocatedFinding> {
 fn other_cluster_finding(member: &NodeStatus, members: &[NodeStatus]) -> Option<LocatedFinding> {
     let own = members.iter().find(|member| member.is_member()).map(|member| &member.listed.cluster_id)?;
     let NodeStatus { listed, .. } = member;
-    let is_alive = member.is_alive();
+    let is_alive = member.listed.is_alive();
     let is_foreign = !member.is_member() && is_alive && !listed.cluster_id.is_empty() && listed.cluster_id != *own;
     let finding = finding(
         "OTHER_CLUSTER",

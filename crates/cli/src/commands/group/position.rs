@@ -1,7 +1,7 @@
 //! Parses the value of `seedlog group seek --to`, and resolves it to an offset in each partition.
 
 use crate::commands::consume::StartPosition;
-use crate::moment::Moment;
+use crate::moment::{self, Moment};
 use seedlog_client::{Client, Error, Fetch, GroupPartition, Start};
 use std::str::FromStr;
 use std::time::Duration;
@@ -31,9 +31,7 @@ impl FromStr for SeekPosition {
                 "this is ambiguous; use `--shift-by -{count}` to go back from the committed offset, or `--to end \
                  --shift-by -{count}` to go back from the end"
             )),
-            Err(_) => {
-                Err("expected `start`, `end`, an offset, or a time (2026-11-24T10:00:00Z, @1764000000, -1h)".to_owned())
-            }
+            Err(_) => Err(moment::explain_refusal(given, "`start`, `end`, an offset")),
         }
     }
 }

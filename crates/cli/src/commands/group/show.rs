@@ -6,18 +6,18 @@ use crate::output::{self, Output, counted};
 use crate::printable;
 use crate::table::{or_dash, table};
 use clap::Args;
-use seedlog_client::{Group, GroupMember, GroupPartition, GroupTopic};
+use seedlog_client::{BlockingTransaction, Group, GroupMember, GroupPartition, GroupTopic};
 use serde_json::{Value, json};
 
 const STALLED_SHOWN_MAX: usize = 5;
 
 pub const LIST_HELP: &str = "\
 Lists the groups that you have access to. LAG is the number of records between the committed offsets and the end
-offsets. It includes records that compaction has removed. It is `unknown` if the group has no committed offset, and
-ends with `+` if a member has not committed an offset for one of its partitions that has records.
+offsets. It includes records that compaction has removed, and all records of a partition without a committed offset.
 
 BEHIND is the age of the oldest record that the group has not committed. PROGRESS is the node's verdict on the group's
-recent commits: caught up, keeping up, catching up, measuring, stopped, not committing, falling behind or stalled.
+recent commits: caught up, keeping up, catching up, measuring, blocked, stopped, not committing, falling behind or
+stalled.
 
 Examples:
   seedlog group list
@@ -51,7 +51,15 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
         let topics: Vec<&str> = group.topics.iter().map(|topic| &*topic.name).collect();
         let members = group.members.len().to_string();
         let behind = age_cell(group.lag_ms());
-        [group.name.clone(), state(group).into(), members, lag_cell(group), behind, progress(group), topics.join(",")]
+        [
+            group.name.clone(),
+            state(group).into(),
+            members,
+            or_dash(group.lag()),
+            behind,
+            progress(group),
+            topics.join(","),
+        ]
     };
     let rows = table(["NAME", "STATE", "MEMBERS", "LAG", "BEHIND", "PROGRESS", "TOPICS"], groups.iter().map(row));
     output::result(format, &(), &rows)
@@ -100,8 +108,18 @@ fn as_text(group: &Group) -> String {
         let waited = age_cell(it.stalled_ms);
         text += &format!("\nPartition {} of {:?} is stalled: no commit for {waited}.\n", it.partition, topic.name);
     }
-    if group.lag().is_some() && partitions(group).any(|(_, it)| it.has_unknown_lag()) {
-        text += "\nThe lag excludes partitions without a committed offset.\n";
+    for (topic, it) in blocking_transactions(group).take(STALLED_SHOWN_MAX) {
+        let name = if it.transactional_id.is_empty() {
+            "that you may not see".to_owned()
+        } else {
+            format!("{:?}", it.transactional_id)
+        };
+        let numbers = Vec::from_iter(it.partitions.iter().map(u32::to_string)).join(", ");
+        let age = age_cell(Some(it.age_ms));
+        text += &format!(
+            "\nThe transaction {name}, open for {age}, blocks these partitions of {:?}: {numbers}.\n",
+            topic.name
+        );
     }
     if partitions(group).any(|(_, it)| it.offset > Some(it.next_offset)) {
         text += "\nAn offset is past the end, so the group may skip records. `seedlog group seek` corrects it.\n";
@@ -130,6 +148,10 @@ pub fn partitions(group: &Group) -> impl Iterator<Item = (&GroupTopic, &GroupPar
     group.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
 }
 
+fn blocking_transactions(group: &Group) -> impl Iterator<Item = (&GroupTopic, &BlockingTransaction)> {
+    group.topics.iter().flat_map(|topic| topic.blocking_transactions.iter().map(move |it| (topic, it)))
+}
+
 fn progress(group: &Group) -> String {
     group.status().name().replace('_', " ")
 }
@@ -145,19 +167,12 @@ fn age_cell(ms: Option<u64>) -> String {
     }
 }
 
-fn lag_cell(group: &Group) -> String {
-    match group.lag() {
-        None => "unknown".to_owned(),
-        Some(lag) if group.uncommitted_partitions() > 0 => format!("{lag}+"),
-        Some(lag) => lag.to_string(),
-    }
-}
-
 fn lag_text(group: &Group) -> String {
-    match group.lag() {
-        None => "unknown: the group has no committed offset".to_owned(),
-        Some(lag) if group.uncommitted_partitions() > 0 => format!("at least {}", counted(lag, "record")),
-        Some(lag) => counted(lag, "record"),
+    let Some(lag) = group.lag() else { return "unknown: the group has no partitions".to_owned() };
+    let records = counted(lag, "record");
+    match partitions(group).filter(|(_, it)| it.lag.is_some() && it.has_records_but_no_offset()).count() {
+        0 => records,
+        count => format!("up to {records}: no committed offset in {}", counted(count as u64, "partition")),
     }
 }
 
@@ -180,6 +195,10 @@ pub fn as_json(group: &Group) -> Value {
             "member_id": it.member_id,
         })
     };
+    let blocking = |(topic, it): (&GroupTopic, &BlockingTransaction)| {
+        let id = Some(&it.transactional_id).filter(|id| !id.is_empty());
+        json!({ "transactional_id": id, "age_ms": it.age_ms, "topic": topic.name, "partitions": it.partitions })
+    };
     json!({
         "name": group.name,
         "generation": group.generation,
@@ -192,5 +211,6 @@ pub fn as_json(group: &Group) -> Value {
         "uncommitted_partitions": group.uncommitted_partitions(),
         "members": group.members.iter().map(member).collect::<Vec<_>>(),
         "partitions": partitions(group).map(partition).collect::<Vec<_>>(),
+        "blocking_transactions": blocking_transactions(group).map(blocking).collect::<Vec<_>>(),
     })
 }

@@ -66,7 +66,7 @@ async fn read_destination(
     let dialer = to.credentials.dialer()?;
     for server in &node.members.servers {
         let diagnosed: Result<_, Error> = match connect::client(&server.rpc_addr, &dialer) {
-            Ok(client) if !connect::is_own(server) => client.diagnose(true).await,
+            Ok(client) if !server.is_own() => client.diagnose(true).await,
             _ => node.client.diagnose(true).await,
         };
         match diagnosed {

@@ -1,9 +1,9 @@
 //! `seedlog node log-level`: shows or changes what running nodes write to their logs.
 
-use crate::commands::status;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
+use crate::survey;
 use clap::Args;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -41,9 +41,9 @@ pub async fn run(args: LogLevelArgs, format: Output) -> Exit {
     let mut targets = vec![(addr.clone(), client)];
     if all {
         let dialer = connection.credentials.dialer()?;
-        let cluster_id = connect::own_entry(&members).map(|own| own.cluster_id.clone());
-        let members = status::discover_nodes(members, &dialer).await;
-        if status::have_one_address(&members) {
+        let cluster_id = members.own_entry().map(|own| own.cluster_id.clone());
+        let members = survey::ask_directly(members, &dialer).await;
+        if survey::have_one_address(&members) {
             let what = "all nodes are behind one address, so the command cannot reach them individually";
             return Err(Failure::new(format!("nothing was changed: {what}; run it inside the nodes' network")));
         }

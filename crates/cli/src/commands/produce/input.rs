@@ -69,6 +69,16 @@ impl InputReader {
     }
 }
 
+/// The name of the format, if an input that begins with these bytes cannot be split into lines.
+pub fn unsupported_format(start: &[u8]) -> Option<&'static str> {
+    let archives: [(&[u8], _); 3] =
+        [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"PK\x03\x04", "ZIP or Excel")];
+    match encoding_rs::Encoding::for_bom(start) {
+        Some((encoding, _)) => (encoding != encoding_rs::UTF_8).then(|| encoding.name()),
+        None => archives.iter().find(|(magic, _)| start.starts_with(magic)).map(|(_, name)| *name),
+    }
+}
+
 /// Fails at the end of a file that has become shorter than `bytes`, as after log rotation.
 struct TruncationCheckedFile {
     file: File,

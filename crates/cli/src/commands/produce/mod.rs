@@ -25,6 +25,7 @@ use resume::ResumeTracker;
 use seedlog_client::{
     ApiError, Bookmarks, Cluster, DEFAULT_TOPIC, DescribeTopicResponse, Error, Outcome, ProducerOptions, TraceContext,
 };
+use seedlog_runtime::text::shell_word;
 use send::{PendingRecords, RecordSender, SentRecord, send};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
@@ -40,8 +41,11 @@ const BUFFER_BYTES_MAX: usize = 8 << 20;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each line becomes one record, without its newline. The final newline is optional, and an empty file produces no
-records. When it finishes, the command prints the offsets of the acknowledged records, such as 0..3 for three
+Each line becomes one record, without its LF or CRLF. The final newline is optional, and an empty file produces no
+records. With --json or --key-delimiter, blank lines are skipped. A line without the delimiter is invalid, unless --key
+is given. Input in UTF-16 and compressed input are refused; only --whole keeps every byte.
+
+When it finishes, the command prints the offsets of the acknowledged records, such as 0..3 for three
 records. Acknowledged records have been synced to disk on a majority of the voters.
 
 If a node fails, unacknowledged lines are resent to the new leader. Retries never create duplicates.
@@ -61,7 +65,6 @@ Examples:
   seedlog produce -m hello -m 'a second record'
   seedlog produce -t orders -k customer-7 -m paid      the key chooses the partition
   seedlog produce --key-delimiter : users              the line `id7:42` becomes key id7, value 42
-  seedlog produce -t users -Z -k id7 -m ''             a tombstone for the key id7
   seedlog produce --addr 10.0.0.1:8400,10.0.0.2:8400,10.0.0.3:8400 access.log
   seedlog produce --whole --key logo --header content-type=image/png logo.png
   seedlog consume --json --addr old:8400 | seedlog produce --json --addr new:8400
@@ -157,11 +160,12 @@ pub async fn run(args: ProduceArgs, format: Output) -> Exit {
 
 async fn produce(args: &ProduceArgs, span: Option<TraceContext>, format: Output) -> Exit {
     let template = RecordTemplate::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
-    let template = template.with_tombstones(args.tombstones);
+    let mut template = template.with_tombstones(args.tombstones);
     let mut tracker = None;
     let input = if args.resume {
         let flags = record_flags(args);
         let (opened, input) = ResumeTracker::open(args.file.clone(), args.partition, args.accept_copy, flags).await?;
+        template.lenient_lines = opened.lenient_lines();
         tracker = Some(opened);
         input
     } else if args.messages.is_empty() {
@@ -192,6 +196,12 @@ async fn produce(args: &ProduceArgs, span: Option<TraceContext>, format: Output)
         }
     };
     summary.has_several_partitions = has_several_partitions;
+    if args.tombstones && has_several_partitions && args.partition.is_none() {
+        eprintln!(
+            "seedlog: a tombstone goes to the partition that Java's producer chooses; if another client has written the \
+             key, use `seedlog topic delete-key`"
+        );
+    }
     let producer = cluster.in_span(span).producer(options);
 
     let input_bytes = input.bytes;
@@ -257,7 +267,7 @@ fn open_input(args: &ProduceArgs) -> Result<InputReader, Failure> {
         let is_path = file.components().count() > 1 || file.extension().is_some();
         let hint = match error.kind() {
             io::ErrorKind::NotFound if !is_path => {
-                format!("{}; to append this text: seedlog produce -m {:?}", topic_hint(args), file_name.to_string())
+                format!("{}; to append this text: seedlog produce -m {}", topic_hint(args), shell_word(&file_name))
             }
             io::ErrorKind::NotFound | io::ErrorKind::IsADirectory => topic_hint(args),
             _ => String::new(),

@@ -9,6 +9,8 @@ use bytes::Bytes;
 use seedlog_client::{Header, Record};
 use seedlog_runtime::text::without_bom;
 use serde::Deserialize;
+use std::ops::Range;
+use std::sync::Once;
 
 /// What all records of the input have in common.
 #[derive(Debug, Clone, Default)]
@@ -21,6 +23,8 @@ pub struct RecordTemplate {
     headers: Vec<Header>,
     /// An empty value stands for a tombstone.
     tombstones: bool,
+    /// Up to this line, a line without the delimiter is a record without a key. See `ResumeState::lenient_lines`.
+    pub lenient_lines: u64,
 }
 
 /// The record that an input line describes.
@@ -31,12 +35,13 @@ pub struct ParsedLine {
     pub partition: Option<u32>,
 }
 
-/// A line that is not a record in JSON.
+/// A line that is not a record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {number} is not a record: {why}; for example: {{\"value_text\":\"hi\",\"key_text\":\"k\"}}")]
-pub struct BadRecord {
-    pub number: u64,
-    pub why: String,
+pub enum BadRecord {
+    #[error("line {number} is not a record: {why}; for example: {{\"value_text\":\"hi\",\"key_text\":\"k\"}}")]
+    Json { number: u64, why: String },
+    #[error("line {number} does not have the key delimiter; --key gives such lines a key")]
+    NoDelimiter { number: u64 },
 }
 
 impl RecordTemplate {
@@ -68,7 +73,7 @@ impl RecordTemplate {
             key_delimiter,
             key: key.map(|key| Bytes::copy_from_slice(key.as_bytes())),
             headers,
-            tombstones: false,
+            ..RecordTemplate::default()
         })
     }
 
@@ -77,32 +82,59 @@ impl RecordTemplate {
         RecordTemplate { tombstones, ..self }
     }
 
-    /// Makes a record of `input`, which is line `number`.
+    /// Whether line `number` is blank in an input in which an empty line cannot be a record.
+    pub fn skips(&self, line: &[u8], number: u64) -> bool {
+        let is_blank = || without_bom(line).trim_ascii().is_empty() && self.split_position(line).is_none();
+        (self.json || self.needs_delimiter(number)) && is_blank()
+    }
+
+    fn needs_delimiter(&self, number: u64) -> bool {
+        self.key_delimiter.is_some() && self.key.is_none() && number > self.lenient_lines
+    }
+
+    /// Makes a record of line `number`, which is given without its `\n`.
     ///
     /// # Errors
-    /// If the input should be JSON and is not a record.
-    pub fn record(&self, input: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
+    /// If the line lacks the key delimiter, or should be JSON and is not a record.
+    pub fn record_of_line(&self, line: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
         if self.json {
-            return self.json_record(input, number);
+            return self.json_record(line, number);
         }
-        // A byte order mark would move the first key to another partition. A value keeps all its bytes.
-        let line = if number == 1 { input.slice_ref(without_bom(input)) } else { input.clone() };
-        let (key, value) = self.split_key(&line).unwrap_or_else(|| (self.key.clone(), input.clone()));
+        let text = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.slice_ref(if number == 1 { without_bom(text) } else { text });
+        match self.split_position(&line) {
+            Some(delimiter) => Ok(self.record(Some(line.slice(..delimiter.start)), line.slice(delimiter.end..))),
+            None if self.needs_delimiter(number) => Err(BadRecord::NoDelimiter { number }),
+            None => Ok(self.record_of_value(line)),
+        }
+    }
+
+    /// Makes a record with exactly these bytes.
+    pub fn record_of_value(&self, value: Bytes) -> ParsedLine {
+        self.record(self.key.clone(), value)
+    }
+
+    fn record(&self, key: Option<Bytes>, value: Bytes) -> ParsedLine {
         let tombstone = self.tombstones && value.is_empty();
         let record = Record { value, key, tombstone, headers: self.headers.clone(), ..Record::default() };
-        Ok(ParsedLine { record, partition: None })
+        ParsedLine { record, partition: None }
     }
 
     fn json_record(&self, input: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
-        let bad = |why: String| BadRecord { number, why };
+        let bad = |why: String| BadRecord::Json { number, why };
         let given: JsonRecord = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
+        let is_typed = given.offset.is_none();
         // Bytes are given either as base64 in the field `NAME`, or as plain text in `NAME_text`.
         let decoded = |name: &str, base64: Option<&str>, text: Option<&str>| match (base64, text) {
             (Some(_), Some(_)) => Err(bad(format!("it has {name} and {name}_text: set one of them"))),
             (None, text) => Ok(text.map(|text| Bytes::copy_from_slice(text.as_bytes()))),
             (Some(base64), None) => {
-                let decoded = STANDARD.decode(base64).map(|bytes| Some(Bytes::from(bytes)));
-                decoded.map_err(|error| bad(format!("{name} is not base64: {error}")))
+                let not_base64 = |error| bad(format!("{name} is not base64 ({error}); use {name}_text for text"));
+                let decoded = STANDARD.decode(base64).map_err(not_base64)?;
+                if is_typed && !base64.is_empty() && !base64.ends_with('=') {
+                    warn_of_base64(name, base64, number);
+                }
+                Ok(Some(decoded.into()))
             }
         };
         let needed = |name: &str, decoded: Option<Bytes>| decoded.ok_or_else(|| bad(format!("it has no {name}")));
@@ -126,12 +158,22 @@ impl RecordTemplate {
         Ok(ParsedLine { record, partition: given.partition })
     }
 
-    /// The key and the value of a line. `None` if the line has no delimiter.
-    fn split_key(&self, line: &Bytes) -> Option<(Option<Bytes>, Bytes)> {
+    /// Where the first key delimiter is.
+    fn split_position(&self, line: &[u8]) -> Option<Range<usize>> {
         let delimiter = self.key_delimiter.as_deref()?;
         let at = line.windows(delimiter.len()).position(|part| part == delimiter)?;
-        Some((Some(line.slice(..at)), line.slice(at + delimiter.len()..)))
+        Some(at..at + delimiter.len())
     }
+}
+
+/// Any word of four or eight letters is valid base64. One warning is enough for a file.
+fn warn_of_base64(name: &str, given: &str, number: u64) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        eprintln!(
+            "seedlog: warning: line {number}: the {name} \"{given:.40}\" is decoded as base64; use {name}_text for text"
+        );
+    });
 }
 
 /// Distinguishes a field that is `null`, which becomes `Some(None)`, from a missing one.
@@ -155,8 +197,7 @@ struct JsonRecord {
     partition: Option<u32>,
     #[serde(default)]
     r#type: u32,
-    #[serde(rename = "offset")]
-    _offset: Option<u64>,
+    offset: Option<u64>,
     #[serde(rename = "term")]
     _term: Option<u64>,
     #[serde(rename = "append_time_ms")]
@@ -182,7 +223,7 @@ mod tests {
     #[test]
     fn a_line_is_a_value_and_the_flags_add_the_other_fields() {
         let template = RecordTemplate::new(false, None, Some("k"), &["a=1=2".to_owned(), "b=".to_owned()]).unwrap();
-        let record = template.record(&"{}".into(), 1).unwrap().record;
+        let record = template.record_of_line(&"{}".into(), 1).unwrap().record;
         let headers = vec![header("a", "1=2"), header("b", "")];
         assert_eq!(record, Record { value: "{}".into(), key: Some("k".into()), headers, ..Record::default() });
         for given in ["a", "=1", ""] {
@@ -197,7 +238,7 @@ mod tests {
         for (line, key, value) in
             [("a::b::c", "a", "b::c"), ("::", "", ""), ("\u{feff}a::b", "a", "b"), ("a:b", "k", "a:b")]
         {
-            let record = template.record(&line.into(), 1).unwrap().record;
+            let record = template.record_of_line(&line.into(), 1).unwrap().record;
             assert_eq!((record.key.unwrap(), record.value), (key.into(), value.into()), "{line}");
         }
         assert!(RecordTemplate::new(false, Some(""), None, &[]).is_err());
@@ -216,11 +257,11 @@ mod tests {
             r#type: 2,
             ..Record::default()
         };
-        assert_eq!(template.record(&line.into(), 1), Ok(ParsedLine { record: wanted, partition: Some(2) }));
-        let short = template.record(&r#"{"value":""}"#.into(), 1).unwrap().record;
+        assert_eq!(template.record_of_line(&line.into(), 1), Ok(ParsedLine { record: wanted, partition: Some(2) }));
+        let short = template.record_of_line(&r#"{"value":""}"#.into(), 1).unwrap().record;
         assert_eq!((short.key.unwrap(), short.headers.len(), short.timestamp_ms), ("k".into(), 1, None));
         let text = r#"{"value_text":"ü","key_text":"a","headers":[{"name":"h","value_text":"v"}]}"#;
-        let text = template.record(&text.into(), 1).unwrap().record;
+        let text = template.record_of_line(&text.into(), 1).unwrap().record;
         assert_eq!(
             (text.value, text.key.unwrap(), text.headers[1].value.clone()),
             ("ü".into(), "a".into(), "v".into())
@@ -232,14 +273,13 @@ mod tests {
         let template = RecordTemplate::new(true, None, None, &[]).unwrap();
         for (line, wanted) in [
             ("hi", "line 7 is not a record: expected value at line 1 column 1"),
-            ("", "line 7 is not a record: EOF"),
             ("{}", "it has no value_text"),
             (r#"{"value":"","value_text":""}"#, "it has value and value_text: set one of them"),
             (r#"{"value":"a b"}"#, "value is not base64"),
             (r#"{"value":"","kee":""}"#, "unknown field `kee`"),
             (r#"{"value":1}"#, "invalid type: integer `1`, expected a string"),
         ] {
-            let error = template.record(&line.to_owned().into(), 7).unwrap_err().to_string();
+            let error = template.record_of_line(&line.to_owned().into(), 7).unwrap_err().to_string();
             assert!(error.contains(wanted), "{line}: {error}");
         }
     }

@@ -2,11 +2,12 @@
 //! producer. Each record is then queued in [`PendingRecords`], from which the command reads the outcomes in input
 //! order.
 
-use super::input::InputReader;
+use super::input::{InputReader, unsupported_format};
 use super::lines::{LINE_BYTES_MAX, LineSplitter, LineTooLong};
 use super::record::{ParsedLine, RecordTemplate};
-use super::resume::ResumeTracker;
+use super::resume::{LineRoute, ResumeTracker};
 use super::summary::{InputLine, StopReason};
+use crate::printable;
 use bytes::{Bytes, BytesMut};
 use seedlog_api::v1::DescribeTopicResponse;
 use seedlog_client::{ApiError, Compression, Delivered, Delivery, Error, Producer};
@@ -111,7 +112,7 @@ pub async fn send(
 
 async fn send_messages(sender: &RecordSender, sent: &SentQueue) -> Result<(), StopReason> {
     for (number, message) in (1..).zip(&sender.messages) {
-        sender.send(message, number, message.len() as u64, None, sent).await?;
+        sender.send_value(message.clone(), number, sent).await?;
     }
     Ok(())
 }
@@ -124,8 +125,7 @@ async fn send_whole_input(mut input: InputReader, sender: &RecordSender, sent: &
             return Err(StopReason::TooLarge { max: LINE_BYTES_MAX });
         }
     }
-    let input_bytes = all.len() as u64;
-    sender.send(&all.freeze(), 1, input_bytes, None, sent).await
+    sender.send_value(all.freeze(), 1, sent).await
 }
 
 async fn send_lines(
@@ -135,18 +135,21 @@ async fn send_lines(
     sent: &SentQueue,
 ) -> Result<(), StopReason> {
     let mut lines = LineSplitter::default();
+    let mut is_first_chunk = true;
     while let Some(chunk) = input.next().await.map_err(StopReason::Input)? {
-        let (complete, too_long) = lines.push(chunk);
-        let first = lines.next_number() - complete.len() as u64;
-        if let Some(tracker) = &mut tracker {
-            // A line that cannot be a record is not announced, so the user may still correct it.
-            let old = (first..lines.next_number()).take_while(|number| !tracker.is_new(*number)).count();
-            let new = (first..).zip(&complete).skip(old);
-            let new = new.map_while(|(number, line)| Some((&**line, sender.record(line, number, false).ok()?)));
-            tracker.announce(new).await.map_err(StopReason::State)?;
+        if let Some(format) = std::mem::take(&mut is_first_chunk).then(|| unsupported_format(&chunk)).flatten() {
+            return Err(StopReason::Format(format));
         }
-        for (number, line) in (first..).zip(complete) {
-            sender.send(&line, number, line.len() as u64 + 1, tracker.as_deref_mut(), sent).await?;
+
+        let (complete, too_long) = lines.push(chunk);
+        let numbered = (lines.next_number() - complete.len() as u64..).zip(&complete);
+        match &mut tracker {
+            Some(tracker) => send_tracked(numbered, sender, tracker, sent).await?,
+            None => {
+                for (number, line) in numbered {
+                    sender.send_line(line, InputLine { line: number, bytes: line.len() as u64 + 1 }, sent).await?;
+                }
+            }
         }
         if let Some(too_long) = too_long {
             sender.skip_or_stop(StopReason::Line(too_long))?;
@@ -155,18 +158,56 @@ async fn send_lines(
     }
 
     let number = lines.next_number();
-    match lines.end() {
+    match lines.end().filter(|line| !sender.template.skips(line, number)) {
+        Some(line) if number == 1 && line.trim_ascii_end().contains(&b'\r') => Err(StopReason::CarriageReturns),
         Some(_) if tracker.is_some() => Err(StopReason::NoNewline { number }),
-        Some(line) => sender.send(&line, number, line.len() as u64, None, sent).await,
+        Some(line) => sender.send_line(&line, InputLine { line: number, bytes: line.len() as u64 }, sent).await,
         None => Ok(()),
     }
 }
 
+/// Announces the lines, and sends those that the log lacks. A line that cannot be a record is not announced, so the user
+/// may still correct it.
+async fn send_tracked(
+    lines: impl Iterator<Item = (u64, &Bytes)>,
+    sender: &RecordSender,
+    tracker: &mut ResumeTracker,
+    sent: &SentQueue,
+) -> Result<(), StopReason> {
+    let mut routed = Vec::new();
+    let route_all = || {
+        for (number, line) in lines {
+            if sender.template.skips(line, number) {
+                tracker.pass_blank(line);
+                continue;
+            }
+            let parsed = sender.parse(line, number)?;
+            // The limit may have been lowered since an earlier run checked the line.
+            if tracker.is_at_new_line() {
+                sender.check_size(&parsed, number)?;
+            }
+            let route = tracker.route(line, &parsed).map_err(StopReason::State)?;
+            routed.push((parsed, route, InputLine { line: number, bytes: line.len() as u64 + 1 }));
+        }
+        Ok(())
+    };
+    let all_routed = route_all();
+
+    tracker.announce().await.map_err(StopReason::State)?;
+    for (parsed, route, input_line) in routed {
+        match route {
+            LineRoute::To(partition) => {
+                sender.send(ParsedLine { partition: Some(partition), ..parsed }, input_line, sent).await?
+            }
+            LineRoute::InTheLog => _ = sent.send(SentRecord { delivery: None, input_line }),
+        }
+    }
+    all_routed
+}
+
 impl RecordSender {
-    /// Parses and validates line `number`. `is_checked` skips the size check for a line that passed it earlier, because
-    /// the limit may have been lowered since.
-    fn record(&self, line: &Bytes, number: u64, is_checked: bool) -> Result<ParsedLine, StopReason> {
-        let mut parsed = self.template.record(line, number).map_err(StopReason::Record)?;
+    fn parse(&self, line: &Bytes, number: u64) -> Result<ParsedLine, StopReason> {
+        let mut parsed = self.template.record_of_line(line, number).map_err(StopReason::Record)?;
         match (parsed.partition, self.partitions) {
             (Some(partition), Some(count)) if partition >= count => {
                 return Err(StopReason::NoPartition { number, partition, last: count - 1 });
@@ -174,12 +215,13 @@ impl RecordSender {
             (_, None) => parsed.partition = None,
             _ => {}
         }
+        Ok(parsed)
+    }
 
-        let Some(limits) = &self.limits else { return Ok(parsed) };
-        if is_checked || limits.has_room_for(&parsed.record, self.compression) {
-            return Ok(parsed);
-        }
-
+    fn check_size(&self, parsed: &ParsedLine, number: u64) -> Result<(), StopReason> {
+        let Some(limits) = self.limits.as_ref().filter(|it| !it.has_room_for(&parsed.record, self.compression)) else {
+            return Ok(());
+        };
         let max = limits.record_bytes_max as usize;
         if self.whole { Err(StopReason::TooLarge { max }) } else { Err(StopReason::Line(LineTooLong { number, max })) }
     }
@@ -189,40 +231,46 @@ impl RecordSender {
         if !self.skips_invalid_lines {
             return Err(why);
         }
-        eprintln!("seedlog: skipped: {why}");
+        eprintln!("seedlog: skipped: {}", printable::line(printable::shortened(why)));
         self.skipped.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Sends line `number` as soon as the producer's buffer has space for it.
-    async fn send(
+    async fn send_line(&self, line: &Bytes, input_line: InputLine, sent: &SentQueue) -> Result<(), StopReason> {
+        if self.template.skips(line, input_line.line) {
+            return Ok(());
+        }
+        match self.parse(line, input_line.line) {
+            Ok(parsed) => self.send_if_it_fits(parsed, input_line, sent).await,
+            Err(why) => self.skip_or_stop(why),
+        }
+    }
+
+    async fn send_value(&self, value: Bytes, number: u64, sent: &SentQueue) -> Result<(), StopReason> {
+        let input_line = InputLine { line: number, bytes: value.len() as u64 };
+        self.send_if_it_fits(self.template.record_of_value(value), input_line, sent).await
+    }
+
+    async fn send_if_it_fits(
         &self,
-        line: &Bytes,
-        number: u64,
-        input_bytes: u64,
-        tracker: Option<&mut ResumeTracker>,
+        parsed: ParsedLine,
+        input_line: InputLine,
         sent: &SentQueue,
     ) -> Result<(), StopReason> {
-        let is_checked = tracker.as_ref().is_some_and(|tracker| !tracker.is_new(number));
-        let parsed = match self.record(line, number, is_checked) {
-            Ok(parsed) => parsed,
-            Err(why) => return self.skip_or_stop(why),
-        };
+        match self.check_size(&parsed, input_line.line) {
+            Ok(()) => self.send(parsed, input_line, sent).await,
+            Err(why) => self.skip_or_stop(why),
+        }
+    }
 
-        let delivery = match tracker {
-            None => match parsed.partition {
-                Some(partition) => Some(self.producer.send_to(partition, parsed.record).await),
-                None => Some(self.producer.send(parsed.record).await),
-            },
-            Some(tracker) => match tracker.route(number, &parsed) {
-                Some(partition) => Some(self.producer.send_to(partition, parsed.record).await),
-                None => None,
-            },
+    /// Sends a record as soon as the producer's buffer has space for it.
+    async fn send(&self, parsed: ParsedLine, input_line: InputLine, sent: &SentQueue) -> Result<(), StopReason> {
+        let delivery = match parsed.partition {
+            Some(partition) => self.producer.send_to(partition, parsed.record).await,
+            None => self.producer.send(parsed.record).await,
         };
-
-        let delivery = delivery.transpose().map_err(StopReason::Response)?;
         // After an interrupt the receiver may be gone, because the command no longer waits for outcomes.
-        _ = sent.send(SentRecord { delivery, input_line: InputLine { line: number, bytes: input_bytes } });
+        _ = sent.send(SentRecord { delivery: Some(delivery.map_err(StopReason::Response)?), input_line });
         Ok(())
     }
 }

@@ -123,6 +123,15 @@ pub enum StopReason {
     Interrupted,
     #[error("cannot read the input: {0}")]
     Input(io::Error),
+    #[error(
+        "the input is {0}, not lines of UTF-8; convert it first, as with `iconv -f UTF-16 -t UTF-8` or `gunzip -c`, or \
+         send it as one record with --whole"
+    )]
+    Format(&'static str),
+    #[error(
+        "the lines of the input end with CR only; convert them with `tr '\\r' '\\n'`, or send one record with --whole"
+    )]
+    CarriageReturns,
     #[error("{0}")]
     Line(LineTooLong),
     #[error("{0}")]

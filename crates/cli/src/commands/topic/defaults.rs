@@ -32,11 +32,11 @@ Examples:
   seedlog topic set audit --max-age none           exempts one topic")]
 pub struct DefaultsArgs {
     /// Retention time, such as 7d or 12h; or `none`
-    #[arg(long, visible_alias = "retention", value_name = "AGE")]
+    #[arg(long, visible_alias = "retention", value_name = "AGE", allow_negative_numbers = true)]
     max_age: Option<Limit<Age>>,
 
     /// Retention size per partition, such as 10GiB; or `none`
-    #[arg(long, value_name = "SIZE")]
+    #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     max_bytes: Option<Limit<Size>>,
 
     /// Maximum size of a batch after compression, such as 2MiB; or `none`

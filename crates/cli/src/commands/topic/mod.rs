@@ -2,6 +2,7 @@
 
 pub mod defaults;
 pub mod delete;
+pub mod delete_key;
 mod lookup;
 pub mod settings;
 pub mod show;

@@ -119,11 +119,11 @@ struct SettingFlags {
     partitions: Option<u32>,
 
     /// Retention time, measured from when a record was appended, such as 7d or 12h; or `none`, or `default`
-    #[arg(long, visible_alias = "retention", value_name = "AGE")]
+    #[arg(long, visible_alias = "retention", value_name = "AGE", allow_negative_numbers = true)]
     max_age: Option<Limit<Age>>,
 
     /// Retention size per partition, such as 10GiB; or `none`, or `default`
-    #[arg(long, value_name = "SIZE")]
+    #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     max_bytes: Option<Limit<Size>>,
 
     /// `compact` keeps the last record of each key, and `delete` applies the limits
@@ -142,17 +142,6 @@ fn parse_config(given: &str) -> Result<ConfigChange, String> {
     Ok(ConfigChange { name: name.to_owned(), value: (value != DEFAULT_VALUE).then(|| value.to_owned()) })
 }
 
-/// Rejects a `--config` that can delete records. Such settings have dedicated flags, which ask for confirmation.
-fn check_deletes_nothing(config: &ConfigChange) -> Result<(), Failure> {
-    let flag = match config.name.as_str() {
-        "retention.ms" => "--max-age",
-        "retention.bytes" => "--max-bytes",
-        "cleanup.policy" => "--cleanup-policy",
-        _ => return Ok(()),
-    };
-    Err(Failure::usage(format!("use {flag} to change {}", config.name)))
-}
-
 fn config_line(config: &ConfigChange) -> String {
     let value = config.value.as_deref().unwrap_or(DEFAULT_VALUE);
     let reason = ConfigKey::named(&config.name).and_then(|key| key.definition().support.reason());
@@ -161,6 +150,35 @@ fn config_line(config: &ConfigChange) -> String {
 }
 
 impl SettingFlags {
+    /// Replaces each `--config` that can delete records by its flag, whose effect the command estimates and confirms.
+    fn move_configs_to_flags(&mut self) -> Result<(), Failure> {
+        for config in std::mem::take(&mut self.config) {
+            let value = config.value.as_deref().unwrap_or(DEFAULT_VALUE);
+            let invalid = |why: &str| Failure::usage(format!("--config {}={value}: {why}", config.name));
+            let is_repeated = match &*config.name {
+                "retention.ms" => {
+                    let limit = value.parse().map(|ms| Limit::Of(Age(ms))).or_else(|_| value.parse());
+                    self.max_age.replace(limit.map_err(|_| invalid("expected milliseconds, or -1"))?).is_some()
+                }
+                "retention.bytes" => {
+                    self.max_bytes.replace(value.parse().map_err(|_| invalid("expected bytes, or -1"))?).is_some()
+                }
+                "cleanup.policy" => {
+                    let policy = if value == DEFAULT_VALUE { "delete" } else { value };
+                    self.cleanup_policy.replace(policy.to_owned()).is_some()
+                }
+                _ => {
+                    self.config.push(config);
+                    continue;
+                }
+            };
+            if is_repeated {
+                return Err(invalid("another flag changes the same setting"));
+            }
+        }
+        Ok(())
+    }
+
     fn change(&self) -> Result<TopicChange, Failure> {
         check_keeps_records(self.max_age, self.max_bytes)?;
         let mut change = TopicChange {
@@ -211,8 +229,9 @@ impl<T: FromStr> FromStr for Limit<T> {
     type Err = T::Err;
 
     fn from_str(given: &str) -> Result<Limit<T>, T::Err> {
-        match given {
-            "none" => Ok(Limit::Unlimited),
+        match &*given.to_ascii_lowercase() {
+            // -1 is Kafka's way to say it.
+            "none" | "unlimited" | "-1" => Ok(Limit::Unlimited),
             DEFAULT_VALUE => Ok(Limit::Default),
             _ => given.parse().map(Limit::Of),
         }
@@ -243,8 +262,8 @@ fn outline(topic: &Topic) -> String {
     format!("{}; retention: {}", counted(topic.partitions.len() as u64, "partition"), show::retention_text(topic))
 }
 
-pub async fn set(args: SetArgs, format: Output) -> Exit {
-    args.settings.config.iter().try_for_each(check_deletes_nothing)?;
+pub async fn set(mut args: SetArgs, format: Output) -> Exit {
+    args.settings.move_configs_to_flags()?;
     let mut change = TopicChange { mirror_of: args.writable.then(String::new), ..args.settings.change()? };
     if args.none {
         change.bytes_max = Some(0);

@@ -8,5 +8,7 @@ mod habits;
 mod help_and_completions;
 mod irreversible;
 mod k8s_hook;
+mod profiles;
 mod safety;
 mod topics;
+mod typed_input;

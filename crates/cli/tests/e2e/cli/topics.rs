@@ -163,7 +163,7 @@ fn no_partition_gets_a_line_after_one_that_is_too_long() {
     user.write("f", &lines);
     let summary = user.json("produce -t t -K : f");
     assert_eq!(json!([summary["acked"], summary["partitions"], summary["first_offset"]]), json!([20, [0, 1, 2], null]));
-    user.write("f", &format!("{lines}k:{}\n{lines}", "x".repeat(1 << 20)));
+    user.write("f", format!("{lines}k:{}\n{lines}", "x".repeat(1 << 20)));
     user.fails("produce -t t -K : f", 1, "line 21 has more than 1048576 bytes");
     assert_eq!(user.json("topic describe t")["records"], 40);
 }
@@ -188,7 +188,7 @@ fn an_old_topic_holds_back_no_space_and_keeps_its_offsets_and_times() {
     let user = User::of(&node.rpc);
     user.must("produce -t audit -m old");
     let before = user.must("consume -t audit --json");
-    user.write("f", &format!("{}\n", "x".repeat(200_000)).repeat(100));
+    user.write("f", format!("{}\n", "x".repeat(200_000)).repeat(100));
     user.must("produce -t clicks -z none f");
     user.must("topic trim clicks 100 --yes");
     let list = within(SOON, || Some(user.json("topic list")).filter(|list| list["segments"].as_u64() <= Some(2)));

@@ -56,7 +56,7 @@ fn nodes_whose_names_do_not_resolve_form_a_cluster_and_status_says_that_it_works
     assert_eq!(follower.curl("POST", "/v1/topics/default/records", r#"{"record":{"value_text":"a"}}"#).status, 200);
     let status =
         within(SOON, || Some(run(&["status", "--addr", &follower.rpc], b"")).filter(|run| run.status.success()));
-    assert!(text(&status.stdout).contains("2 alive and not reachable from here"), "{status:?}");
+    assert!(text(&status.stdout).contains("3 of 3 nodes ready"), "{status:?}");
 }
 
 /// Starts the founders n0, n1 and so on. Only the first `reachable` ones can be called. Returns their addresses, too.

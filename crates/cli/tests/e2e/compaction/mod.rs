@@ -2,5 +2,6 @@
 
 mod commands;
 mod copies;
+mod delete_key;
 mod faults;
 mod slow_readers;

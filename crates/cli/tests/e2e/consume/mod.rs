@@ -1,5 +1,6 @@
 //! Reading records, alone and in consumer groups.
 
+mod conditions;
 mod group_pipes;
 mod groups;
 mod round_trip;

@@ -52,7 +52,7 @@ async fn commit_first_record(node: &Node, member: &JoinGroupResponse, partition:
 }
 
 #[tokio::test]
-async fn the_lag_is_unknown_until_the_members_have_committed() {
+async fn a_partition_without_a_commit_lags_by_all_its_records() {
     let node = Node::start_with(&[]);
     let user = User::of(&node.rpc);
     user.must("topic create t --partitions 3");
@@ -61,7 +61,7 @@ async fn the_lag_is_unknown_until_the_members_have_committed() {
     let mut connection = Connection::open(&Dialer::default(), &node.rpc).await.unwrap();
     let member = join(&mut connection).await;
 
-    let check = |lag: Option<u32>, uncommitted: u32, in_list: &str, in_description: &str| {
+    let check = |lag: u32, uncommitted: u32, in_list: &str, in_description: &str| {
         let listed = node.get_json("/v1/groups")["groups"][0].take();
         for group in [listed, node.get_json("/v1/groups/g"), user.json("group describe g")] {
             assert_eq!((&group["lag"], &group["uncommitted_partitions"]), (&json!(lag), &json!(uncommitted)));
@@ -70,14 +70,14 @@ async fn the_lag_is_unknown_until_the_members_have_committed() {
         assert!(user.must("group describe g").contains(&format!("lag         {in_description}")));
 
         let metrics = Metrics::of(&node.http).unwrap();
-        assert_eq!(metrics.find(r#"group_lag_records{group="g",topic="t"}"#), lag.map(f64::from));
+        assert_eq!(metrics.get(r#"group_lag_records{group="g",topic="t"}"#), f64::from(lag));
         assert_eq!(metrics.get(r#"group_uncommitted_partitions{group="g",topic="t"}"#), f64::from(uncommitted));
     };
-    check(None, 2, "unknown", "unknown");
+    check(4, 2, "4", "up to 4 records: no committed offset in 2 partitions");
     commit_first_record(&node, &member, 0).await;
-    check(Some(0), 1, "0+", "at least 0 records");
+    check(3, 1, "3", "up to 3 records");
     commit_first_record(&node, &member, 1).await;
-    check(Some(2), 0, "2", "2 records");
+    check(2, 0, "2", "2 records");
 }
 
 #[test]

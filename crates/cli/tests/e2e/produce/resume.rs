@@ -31,7 +31,7 @@ fn a_growing_file_is_appended_once_and_an_incomplete_or_bad_line_can_be_correcte
     assert_eq!(user.must(RESUME), "2 records acknowledged (2 were already in the log)\n");
     user.write("f", "a\nb\nc\nha");
     user.fails(RESUME, 1, "line 4 has no newline");
-    user.write("f", &format!("a\nb\nc\nhalf\n{}\ne\n", "x".repeat(1_100_000)));
+    user.write("f", format!("a\nb\nc\nhalf\n{}\ne\n", "x".repeat(1_100_000)));
     user.fails(RESUME, 1, "line 5 has more than 1048576 bytes; shorten or remove this line");
     user.write("f", "a\nb\nc\nhalf\n\ne\n");
     let summary = user.must(&format!("{RESUME} --expect-offset 0"));

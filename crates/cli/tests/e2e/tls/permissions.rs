@@ -62,7 +62,8 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/Trim", b"\x10\x01", &[("POST /v1/topics/default/trim", r#"{"first_offset":1}"#)]),
     (ADMIN, "log.v1.AdminService/CreateTopic", b"", &[("PUT /v1/topics/default", "{}")]),
     (ADMIN, "log.v1.AdminService/SetTopic", b"", &[("PATCH /v1/topics/default", "{}")]),
-    (ANY, "log.v1.AdminService/GetTopicDefaults", b"", &[]),
+    (ANY, "log.v1.AdminService/GetTopicDefaults", b"", &[("GET /v1/topic-defaults", "")]),
+    (ANY, "log.v1.AdminService/SurveyServers", b"", &[("GET /v1/health", "")]),
     (ADMIN, "log.v1.AdminService/SetTopicDefaults", b"", &[]),
     (ADMIN, "log.v1.AdminService/DeleteTopic", b"", &[("DELETE /v1/topics/default", "")]),
     (ADMIN, "log.v1.AdminService/ContinueAt", b"", &[]),
@@ -119,6 +120,7 @@ pub const TABLE: &[Row] = &[
     (PEER, "raft.v1.RaftService/Entries", b"", &[]),
     (PEER, "raft.v1.RaftService/Lost", b"", &[]),
     (PEER, "raft.v1.RaftService/Traffic", b"", &[]),
+    (PEER, "raft.v1.RaftService/Report", b"", &[]),
     (PEER, "raft.v1.RaftService/LogStart", b"", &[]),
     (PEER, "raft.v1.RaftService/Announce", b"", &[]),
 ];

@@ -32,7 +32,7 @@ const SECTIONS = [
 ];
 
 const pageSignal = new AbortController().signal;
-const servers = new Resource(pageSignal, getServers);
+const servers = new Resource(pageSignal, getServers, 2000, { mayWait: true });
 const caller = new Resource(pageSignal, () => call("/v1/caller"), 60_000);
 const content = new Slot(pageSignal);
 

@@ -8,21 +8,13 @@ use seedlog_state::groups::{self, Generation, GroupOffset, MemberTable, Members}
 use seedlog_state::topics::{PartitionId, PartitionState, Topics};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Describes a group. With `include_unused`, all partitions of its topics are listed, even those that have neither a
-/// committed offset nor an assigned member.
-pub fn group(
-    name: &str,
-    group: &groups::Group,
-    topics: &Topics,
-    include_unused: bool,
-    may_see: impl Fn(&str) -> bool,
-) -> Group {
+/// Describes a group, with all partitions of the topics in which it has a committed offset or a member.
+pub fn group(name: &str, group: &groups::Group, topics: &Topics, may_see: impl Fn(&str) -> bool) -> Group {
     let owners = owners(&group.members, topics);
-    let mut partitions: BTreeSet<PartitionId> = group.offsets.keys().chain(owners.keys()).copied().collect();
-    if include_unused {
-        let read: BTreeSet<_> = partitions.iter().filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
-        partitions.extend(read.into_iter().filter_map(|id| topics.get(id)).flat_map(|topic| topic.partitions.iter()));
-    }
+    let used = group.offsets.keys().chain(owners.keys());
+    let read: BTreeSet<_> = used.filter_map(|id| Some(topics.partition(*id)?.topic)).collect();
+    let visible = read.into_iter().filter_map(|id| topics.get(id)).filter(|topic| may_see(&topic.name));
+    let partitions = visible.flat_map(|topic| topic.partitions.iter().copied());
     let partition = |state: &PartitionState| GroupPartition {
         member_id: owners.get(&state.id).copied().unwrap_or_default().to_owned(),
         ..partition_progress(Some(group), state)
@@ -35,7 +27,7 @@ pub fn group(
         name: name.to_owned(),
         protocol: group.members.rebalance_protocol().to_owned(),
         generation: group.members.epoch(),
-        topics: by_topic(topics, partitions, may_see, partition),
+        topics: by_topic(topics, partitions, |_| true, partition),
         offsets: group.offsets.values().filter(|it| it.offset >= 0 || it.offset == EARLIEST).count() as u32,
         ..membership
     }
@@ -72,7 +64,7 @@ fn describe_table(table: &MemberTable) -> Group {
 }
 
 /// The member id for each assigned partition. A static member keeps its partitions while it restarts.
-pub fn owners<'a>(members: &'a Members, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
+fn owners<'a>(members: &'a Members, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
     let table = match members {
         Members::Classic(generation) => return classic_owners(generation, topics),
         Members::Consumer(table) => table,
@@ -135,7 +127,7 @@ fn position(committed: &GroupOffset, state: &PartitionState) -> Option<u64> {
     if committed.offset == EARLIEST { Some(state.first_offset) } else { committed.offset.try_into().ok() }
 }
 
-pub fn lag(committed: &GroupOffset, state: &PartitionState) -> Option<u64> {
+fn lag(committed: &GroupOffset, state: &PartitionState) -> Option<u64> {
     let position = position(committed, state)?.max(state.first_offset);
     Some(state.next_offset.saturating_sub(position))
 }

@@ -4,9 +4,9 @@
 mod describe;
 mod findings;
 
-pub(crate) use describe::{by_topic, partition_progress};
 #[cfg(feature = "http")]
-pub(crate) use describe::{group as describe_group, lag, owners};
+pub(crate) use describe::group as describe_group;
+pub(crate) use describe::{by_topic, partition_progress};
 pub(crate) use findings::findings;
 
 use crate::error::malformed;
@@ -151,7 +151,7 @@ impl Service {
             if list.has_more {
                 break;
             }
-            let group = self.with_progress(describe::group(name, group, &topics, false, is_shown));
+            let group = self.with_progress(describe::group(name, group, &topics, is_shown));
             if topic_filter.is_none() || !group.topics.is_empty() {
                 bytes += group.encoded_len();
                 list.groups.push(group);
@@ -174,14 +174,26 @@ impl Service {
         let (groups, topics) = self.monitor().groups();
         let Some(stored) = groups.get(&name) else { return Err(ApiError::UnknownGroup { name }) };
 
-        let mut group = describe::group(&name, stored, &topics, true, |topic| self.may_see_topic(topic));
+        let mut group = describe::group(&name, stored, &topics, |topic| self.may_see_topic(topic));
         group.is_rebalancing |= waits;
         Ok(DescribeGroupResponse { group: Some(self.with_progress(group)), bookmark: self.bookmark() })
     }
 
     #[cfg(feature = "http")]
     fn with_progress(&self, group: Group) -> Group {
-        self.progress().annotate(group)
+        let mut group = self.progress().annotate(group);
+        for topic in group.topics.iter_mut().filter(|it| it.status() == seedlog_api::v1::ConsumerStatus::Blocked) {
+            // The description has all partitions, in the order of their numbers.
+            let is_waiting =
+                |number: &u32| topic.partitions.get(*number as usize).is_some_and(|it| it.lag_ms == Some(0));
+            for mut transaction in self.blocking_transactions(topic.id) {
+                transaction.partitions.retain(is_waiting);
+                if !transaction.partitions.is_empty() {
+                    topic.blocking_transactions.push(transaction);
+                }
+            }
+        }
+        group
     }
 
     /// The simulation does not sample the progress of groups.

@@ -1,23 +1,29 @@
-//! Checks the content of one record against the conditions of a search: its key, a text, and a field of its value.
+//! Checks the content of one record against the conditions of a search: its key, a text, and fields of its value.
 
 use crate::decoding::JSON_BYTES_MAX;
 use crate::error::malformed;
 use bytes::Bytes;
 use regex::bytes::{Regex, RegexBuilder};
 use seedlog_api::ApiError;
-use seedlog_api::v1::SearchRequest;
+use seedlog_api::v1::{ComparedField, SearchRequest};
 use seedlog_records::Record;
-use seedlog_schemas::{DecodeError, Decoder, FieldCondition, RecordPart};
+use seedlog_schemas::{Comparison, DecodeError, Decoder, FieldCondition, FieldOutcome, RecordPart};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const TEXT_BYTES_MAX: usize = 1024;
 
 pub struct Conditions {
     key: Option<Bytes>,
     text: Option<Regex>,
-    field: Option<FieldCondition>,
-    /// Whether `key` and `text` also match the decoded record. `field` always does.
+    fields: Vec<FieldCheck>,
+    /// Whether `key` and `text` also match the decoded record. `fields` always do.
     matches_decoded: bool,
     not_json: DecodeError,
+}
+
+struct FieldCheck {
+    comparison: Comparison,
+    was_found: AtomicBool,
 }
 
 /// The conditions, with what is known about one batch.
@@ -41,23 +47,34 @@ impl Conditions {
         let text = match request.text.len() {
             0 => None,
             1..=TEXT_BYTES_MAX => {
-                let built = RegexBuilder::new(&regex::escape(&request.text)).case_insensitive(true).build();
+                let built = RegexBuilder::new(&text_pattern(&request.text)).case_insensitive(true).build();
                 Some(built.map_err(|error| malformed(format!("cannot search for this text: {error}")))?)
             }
             bytes => {
                 return Err(malformed(format!("the search text has {bytes} bytes, the limit is {TEXT_BYTES_MAX}")));
             }
         };
-        let field = match &*request.field_condition {
-            "" => None,
-            given => Some(given.parse::<FieldCondition>().map_err(|bad| malformed(bad.to_string()))?),
+        let comparisons = match &*request.field_condition {
+            "" => Vec::new(),
+            given => given.parse::<FieldCondition>().map_err(|bad| malformed(bad.to_string()))?.comparisons,
         };
+        let fields =
+            comparisons.into_iter().map(|comparison| FieldCheck { comparison, was_found: false.into() }).collect();
         let not_json = DecodeError::new("the value is neither JSON nor in Confluent's wire format");
-        Ok(Conditions { key: request.key.clone(), text, field, matches_decoded: request.decode, not_json })
+        Ok(Conditions { key: request.key.clone(), text, fields, matches_decoded: request.decode, not_json })
     }
 
     pub fn is_empty(&self) -> bool {
-        self.key.is_none() && self.text.is_none() && self.field.is_none()
+        self.key.is_none() && self.text.is_none() && self.fields.is_empty()
+    }
+
+    /// Which fields the records checked so far have had.
+    pub fn compared_fields(&self) -> Vec<ComparedField> {
+        let describe = |it: &FieldCheck| ComparedField {
+            path: it.comparison.path.clone(),
+            was_found: it.was_found.load(Ordering::Relaxed),
+        };
+        self.fields.iter().map(describe).collect()
     }
 
     /// Prepares the search of a batch with these decompressed bytes. `None` if none of its records can match.
@@ -112,11 +129,22 @@ impl BatchConditions<'_> {
     }
 
     fn check_field(&self, record: &Record<'_>, decoder: &mut Decoder) -> Result<bool, DecodeError> {
-        let Some(field) = &self.conditions.field else { return Ok(true) };
+        if self.conditions.fields.is_empty() {
+            return Ok(true);
+        }
         let Some(value) = record.value else { return Ok(false) };
         let json =
             decoder.decode(RecordPart::Value, value, JSON_BYTES_MAX).map_or(Ok(value), |decoded| decoded.json)?;
-        field.matches(json).ok_or_else(|| self.conditions.not_json.clone())
+
+        let mut all_hold = true;
+        for FieldCheck { comparison, was_found } in &self.conditions.fields {
+            if all_hold || !was_found.load(Ordering::Relaxed) {
+                let outcome = comparison.evaluate(json).ok_or_else(|| self.conditions.not_json.clone())?;
+                was_found.fetch_or(outcome != FieldOutcome::Absent, Ordering::Relaxed);
+                all_hold &= outcome == FieldOutcome::Holds;
+            }
+        }
+        Ok(all_hold)
     }
 
     /// Applies `is_match` to the JSON of a key or value. False if it is not in the wire format.
@@ -132,5 +160,47 @@ impl BatchConditions<'_> {
             Some(decoded) => decoded.json.map(is_match),
             None => Ok(false),
         }
+    }
+}
+
+/// A pattern that finds `text` as it is, and as JSON libraries write it: Python escapes `ü`, Go `<`, and PHP `/`.
+fn text_pattern(text: &str) -> String {
+    let unicode_escape = |character: char| -> String {
+        character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!(r"\u{unit:04x}")).collect()
+    };
+    let pattern = |character: char| {
+        let mut spellings = vec![character.to_string()];
+        if !character.is_ascii_alphanumeric() && !" -_.,:".contains(character) {
+            let cases = [character].into_iter().chain(character.to_lowercase()).chain(character.to_uppercase());
+            spellings.extend(cases.filter(|it| *it == character || !it.is_ascii()).map(unicode_escape));
+        }
+        match character {
+            '"' | '\\' | '/' => spellings.push(format!(r"\{character}")),
+            '\n' | '\r' | '\t' => spellings.push(character.escape_default().to_string()),
+            _ => {}
+        }
+        spellings.dedup();
+        format!("(?:{})", Vec::from_iter(spellings.iter().map(|it| regex::escape(it))).join("|"))
+    };
+    text.chars().map(pattern).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finds(text: &str, stored: &str) -> bool {
+        let request = SearchRequest { text: text.to_owned(), ..SearchRequest::default() };
+        Conditions::new(&request).unwrap().for_batch(stored.as_bytes()).is_some()
+    }
+
+    #[test]
+    fn a_text_is_found_with_the_escapes_of_json() {
+        for stored in ["Müller", r"M\u00fcller", r"M\u00DCLLER"] {
+            assert!(finds("müller", stored), "{stored}");
+        }
+        assert!(finds(r#"a/"b"<😀"#, r#"a\/\"b\"\u003c\ud83d\ude00"#));
+        assert!(!finds("müller", r"M\u00f6ller"));
+        assert!(!finds(&"ü".repeat(TEXT_BYTES_MAX / 2), "ü") && !finds(&"/".repeat(TEXT_BYTES_MAX), "/"));
     }
 }

@@ -3,7 +3,7 @@
 //! A [`SearchCursor`] reads a window of offsets at a time, filters it, and buffers the matches until the merge in
 //! `mod.rs` takes them. At the end of the step, its remaining range is returned to the client for the next request.
 
-use super::filter::{Direction, Filter, Match, MatchLimits};
+use super::filter::{DecodeFailures, Direction, Filter, Match, MatchLimits};
 use crate::error::malformed;
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
 use crate::read::{ReadLimits, Reader};
@@ -11,7 +11,6 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::{SearchOrigin, SearchRange, StoredBatch};
 use seedlog_runtime::blocking;
 use seedlog_runtime::memory::Charge;
-use seedlog_schemas::DecodeError;
 use seedlog_state::topics::PartitionState;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -56,8 +55,7 @@ pub struct SearchCursor {
     /// The records that could not be decoded in all reads before the last one, and in the last one.
     earlier_undecoded: u64,
     last_undecoded: u64,
-    /// The first reason why a record could not be decoded.
-    pub decode_error: Option<DecodeError>,
+    pub decode_failures: DecodeFailures,
 }
 
 struct PendingMatch {
@@ -109,7 +107,7 @@ impl SearchCursor {
             held_back_offsets: end_offset.min(state.next_offset).saturating_sub(end.max(first_offset)),
             earlier_undecoded: 0,
             last_undecoded: 0,
-            decode_error: None,
+            decode_failures: DecodeFailures::default(),
             step,
         })
     }
@@ -224,7 +222,7 @@ impl SearchCursor {
         }
         self.matches = with_merge_times(examined.matches, self.step.filter.direction);
         self.earlier_undecoded += std::mem::replace(&mut self.last_undecoded, examined.undecoded);
-        self.decode_error = self.decode_error.take().or(examined.decode_error);
+        self.decode_failures.extend(examined.decode_failures);
         self.reached_ms = examined.reached_ms.or(self.reached_ms);
         self.last_read_bytes = examined.bytes.max(charge.bytes()).max(READ_BYTES_MIN);
         if examined.bytes < READ_BYTES_MAX / 2 {

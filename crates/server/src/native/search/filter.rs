@@ -25,7 +25,7 @@ pub struct Filter {
     pub direction: Direction,
     pub since_ms: Option<i64>,
     until_ms: Option<i64>,
-    conditions: Conditions,
+    pub conditions: Conditions,
     /// Whether the caller wants the matches decoded.
     decodes_matches: bool,
     registry: Option<RegistryView>,
@@ -66,14 +66,33 @@ pub struct FilterOutput {
     pub matches: Vec<Match>,
     /// How many of the examined records might match, but could not be decoded.
     pub undecoded: u64,
-    /// The first reason why a record could not be decoded.
-    pub decode_error: Option<DecodeError>,
+    pub decode_failures: DecodeFailures,
     /// The examined offsets end here in a forward search, and begin here in a backward search.
     pub boundary: u64,
     /// The approximate timestamp at the boundary. `None` if there was no batch.
     pub reached_ms: Option<i64>,
     /// The size of the examined batches, as far as they were decompressed, and of the JSON that they were decoded to.
     pub bytes: usize,
+}
+
+/// Why records could not be decoded.
+#[derive(Default)]
+pub struct DecodeFailures {
+    /// Names the first such record, and its reason.
+    pub first: Option<String>,
+    pub has_transient: bool,
+}
+
+impl DecodeFailures {
+    fn add(&mut self, partition: u32, offset: u64, error: &DecodeError) {
+        self.first.get_or_insert_with(|| format!("offset {offset} of partition {partition}: {error}"));
+        self.has_transient |= error.is_transient();
+    }
+
+    pub fn extend(&mut self, later: DecodeFailures) {
+        self.first = self.first.take().or(later.first);
+        self.has_transient |= later.has_transient;
+    }
 }
 
 impl Match {
@@ -179,7 +198,8 @@ impl Filter {
         let undecoded_at_start = examined.undecoded;
         for record in records.iter_from(stored.skip) {
             let record = record?;
-            if stored.first_offset + u64::from(record.offset_delta) >= end_offset {
+            let offset = stored.first_offset + u64::from(record.offset_delta);
+            if offset >= end_offset {
                 break;
             }
             if !self.is_in_time(stored.timestamp_ms(record.timestamp_ms)) {
@@ -190,7 +210,7 @@ impl Filter {
                 Outcome::NoMatch => continue,
                 Outcome::Undecoded(error) => {
                     examined.undecoded += 1;
-                    examined.decode_error.get_or_insert(error);
+                    examined.decode_failures.add(stored.partition, offset, &error);
                     continue;
                 }
             }

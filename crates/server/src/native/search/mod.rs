@@ -79,11 +79,12 @@ impl Service {
 
         let total = |count: fn(&SearchCursor) -> u64| cursors.iter().map(count).fold(0, u64::saturating_add);
         let has_decoded = request.decode || !request.field_condition.is_empty();
-        let with_undecoded = cursors.iter().find(|cursor| cursor.undecoded_records() > 0);
-        let decode_error = with_undecoded.and_then(|cursor| cursor.decode_error.as_ref());
+        let mut failures = cursors.iter().filter(|it| it.undecoded_records() > 0).map(|it| &it.decode_failures);
         Ok(SearchResponse {
             undecoded_records: has_decoded.then(|| total(SearchCursor::undecoded_records)),
-            decode_error: decode_error.map(ToString::to_string).unwrap_or_default(),
+            decode_error: failures.clone().find_map(|it| it.first.clone()).unwrap_or_default(),
+            has_transient_decode_error: failures.any(|it| it.has_transient),
+            compared_fields: step.filter.conditions.compared_fields(),
             remaining: cursors.iter().filter_map(SearchCursor::to_range).collect(),
             searched_offsets: total(SearchCursor::searched_offsets),
             deleted_offsets: total(|cursor| cursor.deleted_offsets),

@@ -1,5 +1,7 @@
 use super::*;
-use ConsumerStatus::{CatchingUp, CaughtUp, FallingBehind, KeepingUp, Measuring, NotCommitting, Stalled, Stopped};
+use ConsumerStatus::{
+    Blocked, CatchingUp, CaughtUp, FallingBehind, KeepingUp, Measuring, NotCommitting, Stalled, Stopped,
+};
 
 /// A group in a topic with two partitions, each of which gets `appended_per_tick` records.
 struct Scenario {
@@ -41,9 +43,7 @@ impl Scenario {
                 partition.offset =
                     Some(offset + records(partition.partition, self.ticks).min(end.saturating_sub(offset)));
             }
-            let members = has_member(&self.topic.partitions[0]).then(Default::default).into_iter().collect();
-            let topics = vec![self.topic.clone()];
-            let group = Group { members, topics, generation: self.generation, ..Group::default() };
+            let group = self.group();
             let context = GroupContext::new(&group, |_| Some(&self.progress), self.ticks * TICK_MS);
             self.progress.observe(&self.topic, &context);
             statuses.push(self.annotated().status());
@@ -52,9 +52,14 @@ impl Scenario {
         statuses
     }
 
+    fn group(&self) -> Group {
+        let members = has_member(&self.topic.partitions[0]).then(Default::default).into_iter().collect();
+        Group { members, topics: vec![self.topic.clone()], generation: self.generation, ..Group::default() }
+    }
+
     fn annotated(&self) -> GroupTopic {
         let mut topic = self.topic.clone();
-        self.progress.annotate(&mut topic, self.ticks * TICK_MS);
+        self.progress.annotate(&mut topic, Membership::of(&self.group()), self.ticks * TICK_MS);
         topic
     }
 }
@@ -125,6 +130,47 @@ fn a_consumer_that_keeps_crashing_is_stalled_and_retention_does_not_hide_it() {
 }
 
 #[test]
+fn a_consumer_that_joins_and_crashes_between_two_ticks_is_stalled() {
+    for offset in [Some(0), None] {
+        let mut scenario = Scenario::with_lag(10);
+        scenario.topic.partitions[0].offset = offset;
+        scenario.set_member("");
+        for _ in 0..10 {
+            scenario.generation += 2;
+            scenario.run(0.17, |_, _| 0);
+        }
+        assert!(scenario.annotated().partitions[0].stalled_ms.is_some());
+        assert_eq!(scenario.run(10.0, |_, _| 0), [Stalled, Stopped]);
+    }
+}
+
+#[test]
+fn a_stopped_group_has_the_backlog_of_a_partition_without_a_commit_before_the_first_tick() {
+    let mut scenario = Scenario::with_lag(10);
+    scenario.topic.partitions[0].offset = Some(10);
+    scenario.topic.partitions[1].offset = None;
+    scenario.set_member("");
+    let topic = scenario.annotated();
+    assert_eq!((topic.status(), topic.lag()), (Stopped, Some(10)));
+}
+
+#[test]
+fn a_new_group_that_drains_its_first_partition_too_slowly_falls_behind() {
+    let mut scenario = Scenario::with_lag(10_000);
+    scenario.topic.partitions[1].offset = None;
+    assert_eq!(scenario.run(1.5, |_, _| 120), [Measuring, FallingBehind]);
+}
+
+#[test]
+fn a_running_standalone_consumer_need_not_read_all_partitions() {
+    let mut scenario = Scenario { generation: 0, ..Scenario::with_lag(0) };
+    scenario.topic.partitions[1].offset = None;
+    scenario.set_member("");
+    assert_eq!(scenario.run(10.0, every(1)), [Measuring, KeepingUp]);
+    assert_eq!(scenario.annotated().partitions[1].lag, None);
+}
+
+#[test]
 fn one_long_stall_does_not_hide_the_next() {
     let mut scenario = Scenario::with_lag(0);
     scenario.run(1.0, every(1));
@@ -168,10 +214,10 @@ fn a_group_without_members_is_stopped_and_not_stalled_when_they_return() {
     let mut scenario = Scenario::with_lag(0);
     scenario.run(1.0, every(1));
     scenario.set_member("");
-    assert_eq!(scenario.run(60.0, |_, _| 0), [KeepingUp, Stopped]);
+    assert_eq!(scenario.run(60.0, |_, _| 0), [Stopped]);
     // An operator skips one record.
     scenario.run(0.1, |_, _| 1);
-    assert_eq!(scenario.run(60.0, |_, _| 0), [KeepingUp, Stopped]);
+    assert_eq!(scenario.run(60.0, |_, _| 0), [Stopped]);
     scenario.set_member("back");
     assert_eq!(scenario.run(0.5, |_, _| 0), [KeepingUp]);
 }
@@ -194,7 +240,7 @@ fn an_idle_topic_an_open_transaction_and_a_gap_are_no_stall() {
 
     let mut blocked = Scenario::with_lag(0);
     blocked.topic.partitions.iter_mut().for_each(|partition| partition.first_open_offset = Some(0));
-    assert_eq!(blocked.run(10.0, every(1)), [CaughtUp]);
+    assert_eq!(blocked.run(10.0, every(1)), [KeepingUp, Blocked]);
 
     let mut aborted = Scenario { appended_per_tick: 0, ..Scenario::with_lag(7) };
     aborted.run(0.1, |_, _| 0);

@@ -55,7 +55,7 @@ impl AddressBook {
             public: public_addrs[number].port(),
         });
         let given = &settings.common;
-        let host = given.advertise_host.as_ref().map(|host| host.value.clone());
+        let host = given.advertise_host.as_ref().map(|host| host.value.0.clone());
         let book = AddressBook {
             nodes: nodes.collect(),
             advertised_host: host.or(given.advertise_ip.as_ref().map(|ip| ip.value.to_string())),

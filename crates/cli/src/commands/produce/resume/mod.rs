@@ -34,12 +34,22 @@ pub struct ResumeTracker {
     input_path: PathBuf,
     file: Arc<Mutex<StateFile>>,
     state: ResumeState,
-    /// The checksum of the sent lines.
+    /// The checksum of the file up to `state.sent_bytes`, as it was last saved, and the bytes read since then.
     digest: Digest,
+    undigested: Vec<u8>,
+    /// How much of `undigested` belongs to new lines. Only blank lines follow.
+    unannounced_bytes: usize,
+    /// The number of lines that this run has routed.
+    routed_lines: u64,
     /// The value of `--partition`.
     partition: Option<u32>,
     /// For each partition, how many of its next lines the log has already.
     to_skip: Vec<u32>,
+}
+
+pub enum LineRoute {
+    To(u32),
+    InTheLog,
 }
 
 impl ResumeTracker {
@@ -59,7 +69,8 @@ impl ResumeTracker {
             }
             let input_path = state::resolve_link(input_path);
             let (file, state) = StateFile::open(&input_path, accepts_copy)?;
-            let state = state.unwrap_or_else(|| ResumeState { flags: flags.clone(), ..ResumeState::default() });
+            let mut state = state.unwrap_or_else(|| ResumeState { flags: flags.clone(), ..ResumeState::default() });
+            state.lenient_lines.get_or_insert(state.sent_lines);
             if state.flags != flags {
                 let before = state.flags.join(" ");
                 let now = flags.join(" ");
@@ -70,7 +81,18 @@ impl ResumeTracker {
             }
             let (digest, opened) = open_unchanged(&input_path, &state)?;
             let file = Arc::new(Mutex::new(file));
-            Ok((ResumeTracker { input_path, file, state, digest, partition, to_skip: Vec::new() }, opened))
+            let tracker = ResumeTracker {
+                input_path,
+                file,
+                state,
+                digest,
+                undigested: Vec::new(),
+                unannounced_bytes: 0,
+                routed_lines: 0,
+                partition,
+                to_skip: Vec::new(),
+            };
+            Ok((tracker, opened))
         })
         .await
     }
@@ -103,51 +125,67 @@ impl ResumeTracker {
         self.state.earlier_lines + self.to_skip.iter().copied().map(u64::from).sum::<u64>()
     }
 
-    /// Whether no run has announced this line yet.
-    pub fn is_new(&self, number: u64) -> bool {
-        number > self.state.sent_lines
+    /// See `ResumeState::lenient_lines`.
+    pub fn lenient_lines(&self) -> u64 {
+        self.state.lenient_lines.unwrap_or(0)
     }
 
-    /// Records the next new lines in the state file. They may be sent only after this has succeeded.
+    /// Whether no run has announced the next line.
+    pub fn is_at_new_line(&self) -> bool {
+        self.routed_lines == self.state.sent_lines
+    }
+
+    /// Takes the next line of the file, which is no record.
+    pub fn pass_blank(&mut self, line: &[u8]) {
+        if self.is_at_new_line() {
+            self.undigested.extend_from_slice(line);
+            self.undigested.push(b'\n');
+        }
+    }
+
+    /// Takes the next line of the file. It may be sent only after [`ResumeTracker::announce`] has succeeded.
     ///
     /// # Errors
-    /// If the state cannot be written, or a partition would get more lines than a producer has sequences.
-    pub async fn announce(&mut self, lines: impl Iterator<Item = (&[u8], ParsedLine)>) -> Result<(), Failure> {
-        let mut text = Vec::new();
-        for (line, parsed) in lines {
-            self.state.sent_lines += 1;
-            let partition = self.partition_of(self.state.sent_lines, &parsed);
+    /// If a partition would get more lines than a producer has sequences.
+    pub fn route(&mut self, line: &[u8], parsed: &ParsedLine) -> Result<LineRoute, Failure> {
+        let number = self.routed_lines + 1;
+        let partition = self.partition_of(number, parsed);
+        if self.is_at_new_line() {
             let records = &mut self.state.sent_records[partition as usize];
             // After sequences have wrapped, the position in the log would fit several lines.
             if *records >= ProducerSequence::SEQUENCE_MAX {
                 return Err(Failure::new(format!("--resume sends at most {records} lines of a file to one partition")));
             }
             *records += 1;
-            text.extend_from_slice(line);
-            text.push(b'\n');
+            self.state.sent_lines += 1;
+            self.undigested.extend_from_slice(line);
+            self.undigested.push(b'\n');
+            self.unannounced_bytes = self.undigested.len();
         }
+        self.routed_lines = number;
 
-        if text.is_empty() {
-            return Ok(());
+        if number <= self.state.earlier_lines {
+            return Ok(LineRoute::InTheLog);
         }
-
-        self.digest.update(&text);
-        self.state.sent_bytes += text.len() as u64;
-        self.state.sent_checksum = self.digest.finalize();
-        self.save().await
+        let to_skip = &mut self.to_skip[partition as usize];
+        let route = if *to_skip == 0 { LineRoute::To(partition) } else { LineRoute::InTheLog };
+        *to_skip = to_skip.saturating_sub(1);
+        Ok(route)
     }
 
-    /// The partition to which line `number` must be sent, or `None` if the log has the line. Call this for each line.
-    pub fn route(&mut self, number: u64, parsed: &ParsedLine) -> Option<u32> {
-        assert!(!self.is_new(number), "line {number} was not announced");
-        if number <= self.state.earlier_lines {
-            return None;
+    /// Records the new lines among the routed ones in the state file.
+    ///
+    /// # Errors
+    /// If the state cannot be written.
+    pub async fn announce(&mut self) -> Result<(), Failure> {
+        let bytes = std::mem::take(&mut self.unannounced_bytes);
+        if bytes == 0 {
+            return Ok(());
         }
-        let partition = self.partition_of(number, parsed);
-        let to_skip = &mut self.to_skip[partition as usize];
-        let is_missing = *to_skip == 0;
-        *to_skip = to_skip.saturating_sub(1);
-        is_missing.then_some(partition)
+        self.digest.update(self.undigested.drain(..bytes).as_slice());
+        self.state.sent_bytes += bytes as u64;
+        self.state.sent_checksum = self.digest.finalize();
+        self.save().await
     }
 
     /// Ends a run. If the `acked` lines are all the lines that were sent, records this in the state file.

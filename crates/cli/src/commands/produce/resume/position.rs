@@ -2,7 +2,6 @@
 //! lines the log has. If the cluster no longer knows the producer, the saved cluster id and bookmark tell why.
 
 use super::state::ResumeState;
-use crate::connect::own_entry;
 use crate::failure::Failure;
 use seedlog_client::{ApiError, Bookmark, Cluster, DescribeTopicResponse, Error};
 
@@ -51,7 +50,7 @@ pub async fn find(
     cluster: &Cluster,
     state: &mut ResumeState,
 ) -> Result<(DescribeTopicResponse, Vec<u32>), PositionError> {
-    let cluster_id = own_entry(&cluster.members().await?).map(|own| own.cluster_id.clone()).unwrap_or_default();
+    let cluster_id = cluster.members().await?.own_entry().map(|own| own.cluster_id.clone()).unwrap_or_default();
     if state.sent_lines == 0 {
         let described = cluster.describe().await?;
         let topic = described.topic.clone().unwrap_or_default();

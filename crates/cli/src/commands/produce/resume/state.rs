@@ -18,11 +18,15 @@ pub struct ResumeState {
     pub cluster_id: String,
     pub topic_id: u32,
     pub producer_id: u64,
+    /// How many lines version 0.2 has sent, which made a record of each line without the key delimiter. They must stay
+    /// records, or all later lines would get other sequences. Absent in a state of that version.
+    pub lenient_lines: Option<u64>,
     /// The lines before this producer's first one. Earlier producers have appended all of them.
     pub earlier_lines: u64,
     /// At least this many lines are in the log.
     pub acked_lines: u64,
-    /// At most this many lines were sent. The next two fields are their size and their CRC-64/NVME, with the newlines.
+    /// At most this many lines were sent. No count here includes skipped blank lines. The next two fields are the size
+    /// and the CRC-64/NVME of the file up to the end of the last sent line.
     pub sent_lines: u64,
     pub sent_bytes: u64,
     pub sent_checksum: u64,

@@ -2,8 +2,9 @@
 
 import { list } from "../lib/api.js";
 import { h } from "../lib/dom.js";
+import { visible } from "../lib/format.js";
 import { Resource } from "../lib/resource.js";
-import { href } from "../lib/route.js";
+import { currentRoute, href } from "../lib/route.js";
 import { badge, clipped, emptyState, loaded, pageHeader } from "../widgets/blocks.js";
 import { listTable } from "../widgets/table.js";
 
@@ -21,7 +22,7 @@ const USER_COLUMNS = [
         it.mechanisms.map((name) => badge("neutral", name)),
       ),
   },
-  { title: "Permissions", cell: (it) => h("a", { href: href(["acls"], { filter: `User:${it.name}` }) }, "Show ACLs") },
+  { title: "Permissions", cell: (it) => h("a", { href: href(["acls"], { user: it.name }) }, "Show ACLs") },
 ];
 
 const ACL_COLUMNS = [
@@ -55,15 +56,20 @@ export function usersView({ signal }) {
 
 export function aclsView({ signal }) {
   const resource = new Resource(signal, () => list("acls", { signal }), PAUSE_MS);
-  const render = ({ acls }) => [
-    listTable({
-      noun: "ACLs",
-      columns: ACL_COLUMNS,
-      rows: acls,
-      textOf: (acl) => ACL_COLUMNS.map((column) => column.value(acl)).join(" "),
-      empty: emptyState("No ACLs", ["Add one with ", h("code", "seedlog acl allow"), "."], "acls"),
-    }),
-    h("p.muted", "A node's policy file can grant further permissions, which this list does not show."),
-  ];
+  const render = ({ acls }) => {
+    const { user } = currentRoute().parameters;
+    const applies = (acl) => !user || [`User:${user}`, "User:*"].includes(acl.principal);
+    return [
+      user && h("p", "The ACLs that apply to ", h("b", visible(user)), ". ", h("a", { href: href(["acls"]) }, "Show all")),
+      listTable({
+        noun: "ACLs",
+        columns: ACL_COLUMNS,
+        rows: acls.filter(applies),
+        textOf: (acl) => ACL_COLUMNS.map((column) => column.value(acl)).join(" "),
+        empty: emptyState("No ACLs", ["Add one with ", h("code", "seedlog acl allow"), "."], "acls"),
+      }),
+      h("p.muted", "A node's policy file can grant further permissions, which this list does not show."),
+    ];
+  };
   return () => [pageHeader({ title: "ACLs" }), loaded(resource, render)];
 }

@@ -1,4 +1,4 @@
-// The applications that use this node, and the shares that are used most.
+// The applications that use the cluster, and the shares that are used most.
 
 import { call } from "../lib/api.js";
 import { h } from "../lib/dom.js";
@@ -6,7 +6,6 @@ import { count, elapsed, number, size } from "../lib/format.js";
 import { Resource } from "../lib/resource.js";
 import { badge, card, clipped, emptyState, loaded, muted, notice, pageHeader } from "../widgets/blocks.js";
 import { listTable, numericColumn, table } from "../widgets/table.js";
-import { thisNode } from "./nodes.js";
 
 const WARNING_FRACTION = 0.8;
 
@@ -30,6 +29,7 @@ const CLIENT_COLUMNS = [
   { title: "User", value: (it) => it.user, cell: (it) => h("b", clipped(it.user)) },
   { title: "Client ID", value: (it) => it.client_id, cell: (it) => nameOrDash(it.client_id) },
   { title: "Host", value: (it) => it.host, cell: (it) => (it.host ? h("code", it.host) : muted("others")) },
+  { title: "Node", value: (it) => it.node, cell: (it) => clipped(it.node) },
   numericColumn("Connections", (it) => it.connections),
   numericColumn("Produced", (it) => it.produced_bytes_per_s, rate),
   numericColumn("Consumed", (it) => it.consumed_bytes_per_s, rate),
@@ -44,28 +44,21 @@ const CLIENT_COLUMNS = [
 const SHARE_COLUMNS = [
   { title: "Owner", cell: (it) => clipped(it.owner) },
   { title: "Limit", cell: limitName },
+  { title: "Node", cell: (it) => (it.node ? clipped(it.node) : muted("all")) },
   { title: "Used", isNumeric: true, cell: (it) => amount(it, it.used) },
   { title: "Share", isNumeric: true, cell: (it) => amount(it, it.max) },
   { title: "Usage", isNumeric: true, cell: percentBadge },
 ];
 
-/** A follower sees only a part of the traffic, so the page says where the rest is. */
-function followerNotice({ data }) {
-  const leader = data?.servers.find((server) => server.is_leader);
-  if (!leader || leader === thisNode(data)) return null;
-  const text = `These are the clients of this node. Kafka clients write to the leader, ${leader.name}. `;
-  return notice("info", text, h("code", "seedlog client list"), " shows the clients of all nodes.");
-}
-
-export function clientsView({ signal, servers }) {
-  const resource = new Resource(signal, () => call("/v1/clients", { signal }));
-  const render = ({ clients, omitted_clients: omitted, shares }) => [
-    followerNotice(servers),
+export function clientsView({ signal }) {
+  const resource = new Resource(signal, () => call("/v1/clients", { signal, query: { all_nodes: true } }));
+  const render = ({ clients, omitted_clients: omitted, missing_nodes: missing, shares }) => [
+    missing.length > 0 && notice("warn", `The list lacks the clients of ${missing.join(", ")}, which gave no report.`),
     listTable({
       noun: "clients",
       columns: CLIENT_COLUMNS,
       rows: clients,
-      textOf: (it) => [it.user, it.client_id, it.host].join(" "),
+      textOf: (it) => [it.user, it.client_id, it.host, it.node].join(" "),
       empty: emptyState("No clients", "", "clients"),
     }),
     omitted > 0 && h("p.muted", `This list omits ${count(omitted, "less active client")}.`),

@@ -2,7 +2,7 @@
 
 import { call } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { count, elapsed, number, sentence, size } from "../lib/format.js";
+import { count, number, sentence, size, visible } from "../lib/format.js";
 import { Resource } from "../lib/resource.js";
 import { badge, card, figures, loaded, muted, notice, pageHeader } from "../widgets/blocks.js";
 import { numericColumn, table } from "../widgets/table.js";
@@ -13,47 +13,49 @@ const isThisNode = (server) => server.version !== undefined;
 /** The node that serves the page, from the response of `/v1/servers`. */
 export const thisNode = ({ servers, non_members }) => servers.concat(non_members).find(isThisNode);
 
-function stateOf({ gossip, not_ready }) {
-  if (gossip?.liveness === "dead") return { tone: "bad", text: `Unreachable for ${elapsed(gossip.gone_ms)}` };
-  if (gossip?.liveness === "left") return { tone: "warn", text: `Left ${elapsed(gossip.gone_ms)} ago` };
-  if (not_ready) return { tone: "bad", text: "Not ready" };
-  return { tone: "good", text: "Not reported down" };
-}
+const CLUSTER_TONES = { healthy: "good", unconfirmed: "neutral", degraded: "warn", unavailable: "bad" };
+const NODE_BADGES = {
+  healthy: badge("good", "Healthy"),
+  degraded: badge("warn", "Has a problem"),
+  not_ready: badge("bad", "Not ready"),
+  unreachable: badge("bad", "Unreachable"),
+  unconfirmed: badge("neutral", "Unknown"),
+};
 
-/** The state of the cluster in a few words, from the resource of `/v1/servers`. */
+/** The state of the cluster in a few words, from the resource of `getServers`. */
 export function health({ data, error }) {
   if (error) return { tone: "bad", text: error.isUnanswered ? "Node not responding" : "Health unknown" };
   if (!data) return { tone: "neutral", text: "Connecting" };
-  if (!data.servers.some((server) => server.is_leader)) return { tone: "bad", text: "No leader" };
-  const unhealthy = data.servers.filter((server) => stateOf(server).tone !== "good").length;
-  if (unhealthy > 0) return { tone: "warn", text: `${unhealthy} of ${count(data.servers.length, "node")} unhealthy` };
-  const voters = data.servers.filter((server) => server.role !== "learner").length;
-  if (voters === 2) return { tone: "warn", text: "Only two voters" };
-  return { tone: "good", text: "No failure reported" };
+  return { tone: CLUSTER_TONES[data.health.state], text: data.health.headline };
 }
 
 /** The members, and the other nodes that gossip knows. */
-export function nodesCard({ servers, non_members }) {
-  const leader = servers.find((server) => server.is_leader);
-  // Only the leader knows both indexes.
-  const lagOf = (server) => (server === leader ? 0 : Math.max(0, leader?.last_index - server.matched_index));
+export function nodesCard(data) {
+  const ownId = thisNode(data)?.id;
   const columns = [
-    { title: "Name", cell: (it) => [h("b", it.name || it.id), isThisNode(it) && muted(" (this node)")] },
-    { title: "State", cell: (it) => badge(stateOf(it).tone, stateOf(it).text) },
-    { title: "Role", cell: (it) => badge(it.is_leader ? "info" : "neutral", it.role.replace("_", "-")) },
+    { title: "Name", cell: (it) => [h("b", it.name || it.id), it.id === ownId && muted(" (this node)")] },
+    { title: "State", cell: (it) => NODE_BADGES[it.state] },
+    { title: "Role", cell: (it) => badge(it.role === "leader" ? "info" : "neutral", it.role.replace("_", "-")) },
     { title: "Address", cell: (it) => h("code", it.rpc_addr) },
     { title: "ID", cell: (it) => h("code.muted", it.id) },
-    numericColumn("Replication lag", lagOf, (lag) => count(lag, "entry", "entries")),
+    numericColumn(
+      "Replication lag",
+      (it) => it.lag,
+      (lag) => count(lag, "entry", "entries"),
+    ),
   ];
-  const rows = servers.toSorted((one, other) => one.name.localeCompare(other.name)).concat(non_members);
-  return card({ title: "Nodes" }, table({ columns, rows }));
+  const isOutside = (node) => node.role === "non_member";
+  const order = (one, other) => isOutside(one) - isOutside(other) || one.name.localeCompare(other.name);
+  return card({ title: "Nodes" }, table({ columns, rows: data.health.nodes.toSorted(order) }));
 }
 
-/** What this node reports about itself to every caller. */
-export function nodeWarnings({ not_ready, held_back } = {}) {
+/** The problems of the cluster, as `seedlog status` words them. */
+export function clusterWarnings(data) {
+  const { state, summary } = data.health;
+  const heldBack = thisNode(data)?.held_back;
   return [
-    not_ready && notice("bad", `This node is not ready: ${not_ready}.`),
-    held_back && notice("warn", `Disk space cannot be reclaimed: ${held_back.what}. ${sentence(held_back.advice)}`),
+    state !== "healthy" && notice(CLUSTER_TONES[state], visible(summary)),
+    heldBack && notice("warn", `Disk space cannot be reclaimed: ${heldBack.what}. ${sentence(heldBack.advice)}`),
   ];
 }
 
@@ -62,7 +64,7 @@ export function findingsView(signal) {
   const doctor = new Resource(signal, () => call("/v1/doctor", { signal }), 30_000);
   const finding = ({ what, advice }) => notice("warn", h("b", sentence(what)), h("p", sentence(advice)));
   const render = ({ findings }) =>
-    h("div.stack.padded", findings.length > 0 ? findings.map(finding) : muted("No problems found."));
+    h("div.stack.padded", findings.length > 0 ? findings.map(finding) : muted("This node has found no problem of its own."));
   return () => doctor.error?.status !== 403 && card({ title: "Findings on this node" }, loaded(doctor, render));
 }
 
@@ -71,7 +73,7 @@ export function nodesView({ signal, servers }) {
   const render = (data) => {
     const node = thisNode(data);
     return [
-      nodeWarnings(node),
+      clusterWarnings(data),
       node &&
         figures({
           "This node": node.name,

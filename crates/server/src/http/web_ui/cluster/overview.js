@@ -10,7 +10,7 @@ import { TOPIC_COLUMNS, watchTopics } from "../topics/list.js";
 import { badge, card, emptyState, figures, loaded, pageHeader } from "../widgets/blocks.js";
 import { Chart } from "../widgets/chart.js";
 import { table } from "../widgets/table.js";
-import { findingsView, health, nodesCard, nodeWarnings, thisNode } from "./nodes.js";
+import { clusterWarnings, findingsView, health, nodesCard, thisNode } from "./nodes.js";
 
 const ROWS = 5;
 
@@ -59,7 +59,7 @@ export function overviewView({ signal, servers }) {
   const render = (data) => {
     const node = thisNode(data);
     return [
-      nodeWarnings(node),
+      clusterWarnings(data),
       figures({
         Nodes: data.servers.length,
         Topics: topics.data ? number(topics.data.length) : "–",

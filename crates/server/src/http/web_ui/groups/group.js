@@ -2,7 +2,7 @@
 
 import { callGroup } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { count, number, sum, visible } from "../lib/format.js";
+import { count, elapsed, number, sum, visible } from "../lib/format.js";
 import { Resource } from "../lib/resource.js";
 import { currentRoute, href, navigate, recordHref } from "../lib/route.js";
 import { badge, clipped, emptyState, figures, itemLink, loaded, notice, pageHeader, tabs } from "../widgets/blocks.js";
@@ -13,6 +13,8 @@ import { activityView, GROUP_CHARTS } from "./activity.js";
 import { groupLag, groupProgress, stalledBadge, timeLag } from "./lag.js";
 import { stateBadge } from "./list.js";
 import { membersNotice, openResetOffsets, openSkipRecord } from "./reset.js";
+
+const BLOCKING_SHOWN_MAX = 5;
 
 const TABS = [
   { id: "", title: "Partitions", render: partitionsTable },
@@ -38,7 +40,7 @@ function partitionsTable(resource) {
     row.lag > 0 &&
     h(
       "span.inline",
-      h("a", { href: recordHref(row.topic, row.partition, row.offset) }, "View"),
+      h("a", { href: recordHref(row.topic, row.partition, row.offset ?? row.first_offset) }, "View"),
       allowed.includes("read") && button("Skip…", () => openSkipRecord(resource, row), { class: "link" }),
     );
   return listTable({
@@ -87,6 +89,18 @@ function membersTable({ data: { members, partitions } }) {
   });
 }
 
+function blockingNotice({ transactional_id: id, age_ms, topic, partitions }) {
+  const name = id ? h("a", { href: href(["transactions"], { filter: id }) }, visible(id)) : "that you may not see";
+  const where = `${partitions.length === 1 ? "partition" : "partitions"} ${partitions.join(", ")} of ${topic}`;
+  return notice("warn", "The transaction ", name, `, open for ${elapsed(age_ms)}, blocks ${where}.`);
+}
+
+function uncommittedNotice({ partitions }) {
+  const amount = partitions.filter((it) => it.offset === null && it.lag > 0).length;
+  const text = `No committed offset in ${count(amount, "partition")}. The lag includes all records there.`;
+  return amount > 0 && notice("neutral", text);
+}
+
 function openDeleteGroup(resource) {
   const { name, partitions } = resource.data;
   const offsets = count(partitions.filter((it) => it.offset !== null).length, "committed offset");
@@ -109,12 +123,7 @@ function openDeleteGroup(resource) {
 }
 
 export function groupView({ name, signal }) {
-  const resource = new Resource(signal, async () => {
-    const group = await callGroup(name, "", { signal });
-    // The node counts only the partitions that have a member. A consumer may have crashed at its first record.
-    const uncommitted = group.partitions.filter((it) => it.offset === null && it.first_offset < it.next_offset);
-    return { ...group, uncommitted_partitions: uncommitted.length };
-  });
+  const resource = new Resource(signal, () => callGroup(name, "", { signal }));
   const activity = activityView(GROUP_CHARTS, () => callGroup(name, "/activity", { signal }), signal);
 
   const render = (group) => {
@@ -129,6 +138,8 @@ export function groupView({ name, signal }) {
         Strategy: clipped(group.strategy || "–"),
         Generation: number(group.generation),
       }),
+      group.blocking_transactions.slice(0, BLOCKING_SHOWN_MAX).map(blockingNotice),
+      uncommittedNotice(group),
       activity(),
       tabs(TABS, tab),
       tab.render(resource),
@@ -136,7 +147,7 @@ export function groupView({ name, signal }) {
   };
   return () => {
     const group = resource.data;
-    const mayReset = group?.allowed.includes("read") && group.topics.length > 0;
+    const mayReset = group?.allowed.includes("read");
     const actions = [
       mayReset && button("Reset offsets", () => openResetOffsets(resource)),
       group?.allowed.includes("delete") && button("Delete group", () => openDeleteGroup(resource), { class: "danger" }),

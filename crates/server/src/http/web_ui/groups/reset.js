@@ -3,8 +3,9 @@
 import { h, redraw, Slot } from "../lib/dom.js";
 import { count, number, sum, TIME_ZONE, visible } from "../lib/format.js";
 import { contentOf, preview, valuePreview } from "../records/content.js";
+import { watchTopics } from "../topics/list.js";
 import { totalsOf } from "../topics/summary.js";
-import { badge, errorNotice, loading, muted, notice } from "../widgets/blocks.js";
+import { badge, clipped, errorNotice, loading, muted, notice } from "../widgets/blocks.js";
 import { openDialog } from "../widgets/dialog.js";
 import { field, input, partitionOptions, select, timeInput } from "../widgets/form.js";
 import { numericColumn, pagedTable } from "../widgets/table.js";
@@ -26,6 +27,7 @@ function effect({ from, to, distance }) {
 }
 
 const COLUMNS = [
+  { title: "Topic", cell: (it) => clipped(it.topic.name) },
   numericColumn("Partition", (it) => it.partition, String),
   numericColumn("Old offset", (it) => it.from, String),
   numericColumn(
@@ -48,15 +50,20 @@ export function membersNotice(group) {
   );
 }
 
-function summary({ topic, moves }) {
-  const [{ record }] = moves;
+function summary({ topics, moves }) {
+  const [{ record, mayBeAborted, to }] = moves;
+  if (mayBeAborted) {
+    const reason = "The consumer may be stuck on a record of an aborted transaction, so the group moves by one offset.";
+    return h("p", `Offset ${to - 1} has no committed record. ${reason}`);
+  }
   if (record) {
     return [
       h("p", "The group will never process this record. It stays in the topic."),
       h("pre", muted("Key    "), preview(contentOf(record, "key")), muted("\nValue  "), valuePreview(record)),
     ];
   }
-  const isEstimate = totalsOf(topic.partitions).hasGaps || moves.some((it) => it.from === undefined && it.distance > 0);
+  const hasGaps = topics.some(({ topic }) => totalsOf(topic.partitions).hasGaps);
+  const isEstimate = hasGaps || moves.some((it) => it.from === undefined && it.distance > 0);
   const records = (sign) => {
     const total = sum(moves, (move) => Math.max(0, sign * move.distance));
     return h("b", isEstimate && total > 0 && "up to ", count(total, "record"));
@@ -70,10 +77,12 @@ function summary({ topic, moves }) {
 }
 
 /** Renders to the `plan`, once it is known, and the `content` that shows it. */
-function previewView(group, form, signal) {
+function previewView({ name, topics }, form, signal) {
+  const names = form.topic ? [form.topic] : topics;
+  if (names.length === 0) return () => ({ content: muted("Choose a topic to see a preview.") });
   if (form[form.target] === "") return () => ({ content: muted(`Enter the ${form.target} to see a preview.`) });
   const state = { page: 1 };
-  planReset(group, form, signal)
+  planReset(name, names, form, signal)
     .then(
       (plan) => (state.plan = plan),
       (error) => (state.error = error),
@@ -88,12 +97,13 @@ function previewView(group, form, signal) {
   };
 }
 
-function openWithPreview(resource, { title, action, form, fields }) {
-  const { name } = resource.data;
+function openWithPreview(resource, { title, action, form, fieldsView }) {
+  const group = resource.data;
   openDialog((signal) => {
     const slot = new Slot(signal);
+    const fields = fieldsView?.(signal);
     return () => {
-      const { plan, content } = slot.render(JSON.stringify(form), (signal) => previewView(name, { ...form }, signal));
+      const { plan, content } = slot.render(JSON.stringify(form), (signal) => previewView(group, { ...form }, signal));
       return {
         title,
         action,
@@ -114,22 +124,35 @@ function openWithPreview(resource, { title, action, form, fields }) {
   });
 }
 
+/** The group's own topics come first. A group can also get its first offsets in any other. */
+function resetFields(form, ownTopics, allTopics) {
+  const names = new Set([...ownTopics, ...allTopics.map((topic) => topic.name)]);
+  const topicOptions = {
+    "": ownTopics.length > 0 ? "All topics of the group" : "Choose…",
+    ...Object.fromEntries([...names].map((name) => [name, name])),
+  };
+  const partitionCount = allTopics.find((topic) => topic.name === form.topic)?.partitions.length ?? 0;
+  return h(
+    "div.fields",
+    field("Topic", select(form, "topic", topicOptions, { onchange: () => (form.partition = "") })),
+    field("Partition", select(form, "partition", partitionOptions(partitionCount, "All"))),
+    field("Move to", select(form, "target", TARGETS)),
+    form.target === "time" && field(`Timestamp (${TIME_ZONE})`, timeInput(form, "time")),
+    form.target === "offset" && field("Offset", input(form, "offset", { inputmode: "numeric" })),
+    form.target === "shift" && field("Shift", input(form, "shift", { placeholder: "Such as 1 or -100" })),
+  );
+}
+
 export function openResetOffsets(resource) {
-  const { name, topics, partitions } = resource.data;
-  const form = { topic: topics[0], partition: "", target: "earliest", time: "", offset: "", shift: "" };
-  const topicOptions = Object.fromEntries(topics.map((topic) => [topic, topic]));
-  const partitionCount = () => partitions.filter((it) => it.topic === form.topic).length;
-  const fields = () =>
-    h(
-      "div.fields",
-      field("Topic", select(form, "topic", topicOptions, { onchange: () => (form.partition = "") })),
-      field("Partition", select(form, "partition", partitionOptions(partitionCount(), "All"))),
-      field("Move to", select(form, "target", TARGETS)),
-      form.target === "time" && field(`Timestamp (${TIME_ZONE})`, timeInput(form, "time")),
-      form.target === "offset" && field("Offset", input(form, "offset", { inputmode: "numeric" })),
-      form.target === "shift" && field("Shift", input(form, "shift", { placeholder: "Such as 1 or -100" })),
-    );
-  openWithPreview(resource, { title: `Reset the offsets of ${visible(name)}`, action: "Reset offsets", form, fields });
+  const { name, topics } = resource.data;
+  const topic = topics.length === 1 ? topics[0] : "";
+  const form = { topic, partition: "", target: "earliest", time: "", offset: "", shift: "" };
+  const fieldsView = (signal) => {
+    const allTopics = watchTopics(signal);
+    return () => resetFields(form, topics, allTopics.data ?? []);
+  };
+  const title = `Reset the offsets of ${visible(name)}`;
+  openWithPreview(resource, { title, action: "Reset offsets", form, fieldsView });
 }
 
 export function openSkipRecord(resource, { topic, partition }) {

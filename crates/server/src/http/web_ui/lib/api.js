@@ -77,11 +77,11 @@ export async function list(kind, { signal, query, cursor = "name" }) {
   return { ...page, [kind]: items };
 }
 
-/** Lists the nodes, and ties the page to their cluster. */
+/** Lists the nodes with their `health`, and ties the page to their cluster. */
 export async function getServers() {
-  const response = await call("/v1/servers");
+  const [response, health] = await Promise.all([call("/v1/servers"), call("/v1/health")]);
   clusterId ||= response.servers[0]?.cluster_id;
-  return response;
+  return { ...response, health };
 }
 
 /** Maps `items` with an asynchronous function, a few at a time. After an error, no call is still running. */

@@ -11,9 +11,9 @@ export function parseInteger(label, text, { min = 0, max = Number.MAX_SAFE_INTEG
   return value;
 }
 
-/** A number with one of the `units`. Empty text means no limit, which the API writes as 0. */
+/** A number with one of the `units`. The API writes "unlimited" as 0. */
 export function parseLimit(label, text, units) {
-  if (!text.trim()) return 0;
+  if (/^(unlimited|none|-1)$/i.test(text.trim())) return 0;
   const [, amount, unit = ""] = text.trim().match(/^(\d+(?:\.\d+)?)\s*([a-z]+)$/i) ?? [];
   const names = Object.keys(units);
   const value = Math.round(amount * units[names.find((name) => name.toLowerCase() === unit.toLowerCase())]);

@@ -5,6 +5,8 @@ import { redraw } from "./dom.js";
 /** A slow request costs the node more, so the pause after it is this many times its duration. */
 const PAUSE_FACTOR = 5;
 const SLOW_PAUSE_MS_MAX = 20_000;
+/** The node logs each refusal, so the page asks less often whether it has got the permission. */
+const REFUSED_PAUSE_MS = 15_000;
 
 /** Calls `load` until `signal` aborts. If both `data` and `error` are set, the data is stale since `loadedAt`. */
 export class Resource {
@@ -14,8 +16,9 @@ export class Resource {
   #round = 0;
   #timer;
 
-  constructor(signal, load, pauseMs = 2000) {
-    Object.assign(this, { signal, load, pauseMs });
+  /** `mayWait` says that a slow response waits for other nodes, and costs this one nothing. */
+  constructor(signal, load, pauseMs = 2000, { mayWait = false } = {}) {
+    Object.assign(this, { signal, load, pauseMs, mayWait });
     this.refresh();
   }
 
@@ -36,10 +39,12 @@ export class Resource {
 
     Object.assign(this, outcome);
     redraw();
-    // The node logs each refusal, and the browser asks for a password after each failed login.
-    if ([401, 403].includes(this.error?.status)) return;
-    const slowPauseMs = this.error ? 0 : Math.min(PAUSE_FACTOR * (Date.now() - startedAt), SLOW_PAUSE_MS_MAX);
-    this.#timer = setTimeout(() => this.#refreshWhenVisible(), Math.max(this.pauseMs, slowPauseMs));
+    // The browser asks for a password after each failed login.
+    if (this.error?.status === 401) return;
+    const failedPauseMs = this.error?.status === 403 ? REFUSED_PAUSE_MS : 0;
+    const slowPauseMs = this.mayWait ? 0 : Math.min(PAUSE_FACTOR * (Date.now() - startedAt), SLOW_PAUSE_MS_MAX);
+    const pauseMs = Math.max(this.pauseMs, this.error ? failedPauseMs : slowPauseMs);
+    this.#timer = setTimeout(() => this.#refreshWhenVisible(), pauseMs);
   }
 
   #refreshWhenVisible() {

@@ -7,11 +7,11 @@ import { button, field, input, partitionOptions, searchBox, select, timeInput } 
 import { icon } from "../widgets/icons.js";
 import { KEY_FORMATS, keyToBase64 } from "./keys.js";
 
-const MATCHES = { "": "Contains", key: "Key equals", field: "Field equals" };
+const MATCHES = { "": "Contains", key: "Key equals", field: "Fields match" };
 const PLACEHOLDERS = {
   "": "Search keys, values and headers",
   key: "Search the topic for an exact key",
-  field: "customer.id = 42",
+  field: "customer.id = 42 and items[0].price > 10",
 };
 const KEYS = { "": "Automatic", ...Object.fromEntries(Object.entries(KEY_FORMATS).map(([id, it]) => [id, it.label])) };
 const STARTS = { "": "Newest first", oldest: "Oldest first", offset: "From an offset" };
@@ -40,7 +40,7 @@ export function parseQuery({ q, match, start, keys, ...parameters }, topic) {
   const scope = [
     partition === undefined ? `in ${count(partitions.length, "partition")}` : `in partition ${partition}`,
     offset !== undefined && `from offset ${offset}`,
-    q && `for the ${match === "key" || match === "field" ? match : "text"} “${q}”`,
+    q && `for the ${{ key: "key", field: "condition" }[match] ?? "text"} “${q}”`,
     since_ms !== undefined && `since ${dateTime(since_ms)}`,
     until_ms !== undefined && `until ${dateTime(until_ms)}`,
   ];

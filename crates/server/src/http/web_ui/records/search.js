@@ -8,6 +8,7 @@ import { notice } from "../widgets/blocks.js";
 
 const PAGE_RECORDS = 50;
 const KEPT_RECORDS_MAX = 200;
+const STEP_RECORDS_MAX = 5000;
 
 /** One step of a search. */
 export function searchStep(topic, body, signal) {
@@ -37,7 +38,7 @@ export function heldBackNotice(topic, offsets) {
 /** Says how many records a search could not decode. Otherwise explains the first listed record with an error. */
 export function decodingNotice({ undecoded, decodeError, records }) {
   if (undecoded > 0) {
-    return notice("warn", `Could not decode ${count(undecoded, "record")} that may match: ${decodeError}.`);
+    return notice("warn", `Could not decode ${count(undecoded, "record")} that may match, first at ${decodeError}.`);
   }
   const failed = records.flatMap((it) => [it.value_decoded, it.key_decoded]).find((decoded) => decoded?.error);
   return failed && notice("neutral", `A record seems to name schema ${failed.schema_id}, but ${failed.error}.`);
@@ -59,9 +60,11 @@ export class Search {
   /** The number of records that could not be decoded, and the first reason. */
   undecoded = 0;
   decodeError;
+  /** The fields of the condition that no record has had. */
+  absentFields;
 
-  constructor(topic, { conditions, ranges }, signal) {
-    Object.assign(this, { topic, conditions, ranges });
+  constructor(topic, { conditions, ranges }, signal, pageRecords = PAGE_RECORDS) {
+    Object.assign(this, { topic, conditions, ranges, pageRecords });
     signal.addEventListener("abort", () => this.stop());
     this.resume();
   }
@@ -72,11 +75,14 @@ export class Search {
     this.state = "running";
     this.error = undefined;
     const { signal } = this.controller;
-    const goal = this.found + PAGE_RECORDS;
+    const goal = this.found + this.pageRecords;
     try {
       while (this.ranges.length > 0 && this.found < goal) {
-        const body = { ...this.conditions, ranges: this.ranges, max_records: goal - this.found };
-        this.#add(await searchStep(this.topic, body, signal));
+        const max_records = Math.min(goal - this.found, STEP_RECORDS_MAX);
+        const step = await searchStep(this.topic, { ...this.conditions, ranges: this.ranges, max_records }, signal);
+        const absent = step.absent_fields ?? [];
+        this.absentFields = this.absentFields?.filter((path) => absent.includes(path)) ?? absent;
+        this.#add(step);
         redraw();
       }
       this.state = this.ranges.length > 0 ? "paused" : "complete";

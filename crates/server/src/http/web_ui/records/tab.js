@@ -3,7 +3,7 @@
 import { h, Slot } from "../lib/dom.js";
 import { count, number } from "../lib/format.js";
 import { currentRoute, href, navigate } from "../lib/route.js";
-import { badge, emptyState, errorNotice, loading, notice } from "../widgets/blocks.js";
+import { badge, emptyState, errorNotice, loading, muted, notice } from "../widgets/blocks.js";
 import { button } from "../widgets/form.js";
 import { liveView } from "./live.js";
 import { parseQuery, queryForm } from "./query.js";
@@ -18,6 +18,16 @@ const BADGES = {
   complete: badge("good", "Complete"),
 };
 
+/** A search that has ended may still have left records out. */
+function stateBadge({ state, undecoded, heldBack, deleted }) {
+  return state === "complete" && undecoded + heldBack + deleted > 0 ? badge("warn", "Incomplete") : BADGES[state];
+}
+
+function absentFieldNotices({ state, absentFields }) {
+  const absent = (path) => notice("warn", "No record has a field ", h("code", path), " that can be compared.");
+  return state === "complete" && absentFields?.map(absent);
+}
+
 function coverageText({ state, found, searched, total }, { isFiltered, scope, conditions }) {
   if (total === undefined) return `No offsets searched yet ${scope}.`;
   const isComplete = state === "complete";
@@ -31,19 +41,15 @@ function coverageText({ state, found, searched, total }, { isFiltered, scope, co
   ];
 }
 
-function coverage(search, query) {
-  const { state, records, found, searched, total } = search;
+function coverage(search, query, ...extras) {
+  const { state, searched, total } = search;
   const isRunning = state === "running";
   const isInterrupted = state === "stopped" || state === "failed";
   return h(
     "div.coverage",
-    (query.isFiltered || isInterrupted) && BADGES[state],
-    h(
-      "p",
-      { role: "status", "aria-busy": String(isRunning) },
-      coverageText(search, query),
-      found > records.length && ` The first ${number(found - records.length)} are no longer shown.`,
-    ),
+    (query.isFiltered || isInterrupted) && stateBadge(search),
+    h("p", { role: "status", "aria-busy": String(isRunning) }, coverageText(search, query)),
+    extras,
     (isRunning || isInterrupted) && [
       h("progress", { "aria-label": "Progress", max: total || 1, value: searched }),
       isRunning ? button("Stop", () => search.stop()) : button("Continue", () => search.resume()),
@@ -71,16 +77,26 @@ function searchView(topic, query, signal) {
   const table = new RecordTable(topic, query);
   const namesRecord = query.partition !== undefined && query.offset !== undefined && !query.isFiltered;
   const loadMore = () => search.state !== "running" && search.resume();
+  // A second search, which goes on to the end without changing the list.
+  let counter;
+  const countAll = () => (counter = new Search(topic, query, signal, Infinity));
 
   return () => {
-    const { state, error, records, found } = search;
+    const { state, records, found } = search;
     const isMissing = namesRecord && found === records.length && records[0]?.offset > query.offset;
+    const widest = counter ?? search;
     return [
-      coverage(search, query),
-      errorNotice(error),
-      heldBackNotice(topic, search.heldBack),
-      decodingNotice(search),
-      search.deleted > 0 && notice("warn", `Not included: ${count(search.deleted, "offset")} deleted meanwhile.`),
+      coverage(
+        widest,
+        query,
+        found > records.length && muted(`The first ${number(found - records.length)} are no longer shown.`),
+        query.isFiltered && widest.state === "paused" && button("Count all", countAll),
+      ),
+      errorNotice(search.error ?? widest.error),
+      heldBackNotice(topic, widest.heldBack),
+      decodingNotice(widest),
+      absentFieldNotices(widest),
+      widest.deleted > 0 && notice("warn", `Not included: ${count(widest.deleted, "offset")} deleted meanwhile.`),
       isMissing && notice("warn", `Offset ${query.offset} has no record. The list begins with the next one.`),
       found > 0 ? table.render(records) : withoutRecords(search, query),
       found > 0 &&
@@ -112,5 +128,6 @@ export function recordsTab(resource, signal) {
     return () => [form(), results()];
   };
   const refusal = emptyState("No permission", "You may not read the records of this topic.", "lock");
-  return () => h("section.card", resource.data.allowed.includes("read") ? slot.render(location.hash, start) : refusal);
+  const records = () => slot.render(`${resource.writtenAt} ${location.hash}`, start);
+  return () => h("section.card", resource.data.allowed.includes("read") ? records() : refusal);
 }

@@ -82,7 +82,9 @@ export function openDeleteTopic(resource) {
   confirmLoss(topic, {
     verb: "Delete",
     lost: () => resource.data ?? topic,
-    detail: "The settings of the topic and the offsets that groups have committed in it are deleted too.",
+    detail:
+      "The settings of the topic and the offsets that groups have committed in it are deleted too. A running producer " +
+      "will create the topic again, with default settings, unless auto-create-topics is off or it lacks the permission.",
     async submit(signal) {
       await callTopic(topic, "", { method: "DELETE" });
       if (!signal.aborted) navigate(href(["topics"]));

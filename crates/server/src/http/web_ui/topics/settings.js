@@ -5,7 +5,7 @@ import { number, size } from "../lib/format.js";
 import { badge, card, muted } from "../widgets/blocks.js";
 import { button } from "../widgets/form.js";
 import { table } from "../widgets/table.js";
-import { openEditTopic, otherConfigs } from "./configure.js";
+import { openEditTopic, otherConfigs, retentionSources } from "./configure.js";
 import { openDeleteTopic, openEmptyTopic } from "./delete.js";
 import { retention } from "./summary.js";
 
@@ -27,7 +27,7 @@ function rowsOf(topic) {
   return [
     { name: "Partitions", value: number(topic.partitions.length) },
     { name: "Cleanup policy", value: topic.cleanup_policy },
-    { name: "Retention", value: retention(topic) },
+    { name: "Retention", value: retention(topic), note: retentionSources(topic) },
     { name: "Record size limit", value: size(topic.record_bytes_max), note: `${number(topic.record_bytes_max)} bytes` },
     {
       name: "Fencing token",

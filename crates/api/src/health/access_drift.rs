@@ -1,12 +1,20 @@
-//! Detects nodes whose access control settings differ, for `seedlog status` and `seedlog doctor`. The policy file and
-//! the setting `passwords` are local to each node, so they can drift apart.
+//! Detects nodes whose access control settings differ. The policy file and the setting `passwords` are local to each
+//! node, so they can drift apart.
 
-use seedlog_agent::finding;
-use seedlog_client::{AccessControl, Certainty, Finding, Server};
+use super::NodeStatus;
+use crate::v1::{AccessControl, Certainty, Finding, Server};
 use std::collections::BTreeMap;
 
-/// Returns a finding for each setting that differs. Each element of `nodes` must be that node's description of itself.
-pub fn findings(nodes: &[&Server]) -> Vec<Finding> {
+/// Returns a finding for each setting that differs among the members that have reported.
+pub fn access_findings(nodes: &[NodeStatus]) -> Vec<Finding> {
+    let nodes = &Vec::from_iter(nodes.iter().filter(|node| node.is_member()).flat_map(|node| &node.self_report));
+    let finding = |reason: &str, what: String, advice: &str| Finding {
+        reason: reason.to_owned(),
+        certainty: Certainty::Certain.into(),
+        what,
+        advice: advice.to_owned(),
+    };
+
     let mut found = Vec::new();
     if let Some(digests) = differences(nodes, |it| if it.policy_digest.is_empty() { "none" } else { &it.policy_digest })
     {
@@ -14,12 +22,12 @@ pub fn findings(nodes: &[&Server]) -> Vec<Finding> {
         let advice = "copy the same acl-model-file and acl-policy-file to all nodes; until then, a client that one \
                       node refuses can use another. A node keeps its previous policy if the new file is invalid, and \
                       logs why";
-        found.push(finding("POLICIES_DIFFER", Certainty::Certain, what, advice));
+        found.push(finding("POLICIES_DIFFER", what, advice));
     }
     if let Some(values) = differences(nodes, |it| if it.accepts_passwords { "enabled" } else { "disabled" }) {
         let what = format!("only some nodes accept passwords ({values})");
         let advice = "give the setting `passwords` the same value on all nodes";
-        found.push(finding("PASSWORDS_DIFFER", Certainty::Certain, what, advice));
+        found.push(finding("PASSWORDS_DIFFER", what, advice));
     }
     found
 }

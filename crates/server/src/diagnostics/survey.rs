@@ -1,0 +1,38 @@
+//! `SurveyServers` in `log.v1.AdminService`, which collects what each member says of itself, and this node's own reports
+//! to the others.
+
+use crate::service::Service;
+use prost::Message as _;
+use seedlog_api::ApiError;
+use seedlog_api::raft_v1::ReportSubject;
+use seedlog_api::v1::{SurveyServersRequest, SurveyServersResponse};
+use seedlog_raft::PeerReport;
+
+/// Lets the node answer the surveys of others. A report is written for a caller without an identity, so with access
+/// control it names no topic, group or user that the caller of the survey might not be allowed to see.
+pub(crate) fn serve_reports(service: &Service) {
+    let current_service = service.weak();
+    service.monitor().set_report_source(Box::new(move |subject| match subject {
+        ReportSubject::Servers => Some(current_service()?.known_servers().encode_to_vec()),
+        ReportSubject::Clients => Some(current_service()?.own_clients().encode_to_vec()),
+        ReportSubject::Unspecified => None,
+    }));
+}
+
+impl Service {
+    /// # Errors
+    /// If the caller may do nothing with any topic.
+    pub(crate) async fn survey_servers(&self, _: SurveyServersRequest) -> Result<SurveyServersResponse, ApiError> {
+        let peer_reports = self.open_status()?.peer_reports(ReportSubject::Servers).await;
+        let mut survey = SurveyServersResponse { reports: vec![self.known_servers()], outdated_ids: Vec::new() };
+        for (member, report) in peer_reports {
+            match report {
+                PeerReport::Given(report) => survey.reports.push(report),
+                PeerReport::Outdated => survey.outdated_ids.push(crate::format_node_id(member.node_id)),
+                PeerReport::Missing => {}
+            }
+        }
+        survey.reports.iter_mut().for_each(|report| self.use_callers_addrs(report));
+        Ok(survey)
+    }
+}
