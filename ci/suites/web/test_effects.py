@@ -181,7 +181,7 @@ def test_a_condition_is_answered_or_refused(ui, node, topic):
     expect(ui.coverage).to_contain_text("Incomplete1 match")
     expect(ui.main).to_contain_text("first at offset 1 of partition 0")
     ui.search("idd = 1")
-    expect(ui.main).to_contain_text("No record has a field idd")
+    expect(ui.main).to_contain_text("No searched record has a field idd")
     ui.screenshot("search-absent-field")
     ui.search("id = 1 or id = 2")
     expect(ui.main.get_by_role("alert")).to_contain_text("only comparisons joined by `and`")

@@ -4,11 +4,10 @@
 // Only the log's files must be accessed through the runtime's disk.
 #![allow(clippy::disallowed_methods)]
 
-use crate::args::Cli;
 use crate::connect::ADDR;
 use crate::failure::Failure;
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Command, CommandFactory as _};
+use clap::{ArgMatches, Command};
 use seedlog_runtime::text;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -81,10 +80,13 @@ pub struct ProfiledCommand {
 }
 
 /// Parses the command line again with the defaults of the chosen profile. `given` is the result without one.
-pub fn apply(command: &Command, given: ArgMatches) -> Result<ProfiledCommand, Failure> {
-    let (leaf_command, leaf) = innermost(command, &given);
+pub fn apply(command: Command, given: ArgMatches) -> Result<ProfiledCommand, Failure> {
+    let (leaf_command, leaf) = innermost(&command, &given);
     let connects = leaf_command.get_arguments().any(|arg| arg.get_env().is_some_and(|name| name == ADDR));
     if !connects || given.subcommand_name() == Some("profile") {
+        if given.value_source("profile") == Some(ValueSource::CommandLine) {
+            return Err(Failure::usage(format!("`{}` does not use --profile", leaf_command.get_name())));
+        }
         return Ok(ProfiledCommand { matches: given, cluster: None });
     }
 
@@ -96,10 +98,10 @@ pub fn apply(command: &Command, given: ArgMatches) -> Result<ProfiledCommand, Fa
 
     let defaults = file.get(&name)?.flag_defaults(leaf);
     let label = if is_given(leaf, "addr") { String::new() } else { format!(" (profile {name})") };
-    let matches = with_defaults(Cli::command(), &defaults).try_get_matches();
+    let matches = with_defaults(command.clone(), &defaults).try_get_matches();
     let matches =
         matches.map_err(|error| Failure::usage(format!("the profile {name:?} is invalid: {}", error.kind())))?;
-    let cluster = format!("{}{label}", addrs(innermost(command, &matches).1));
+    let cluster = format!("{}{label}", addrs(innermost(&command, &matches).1));
     Ok(ProfiledCommand { matches, cluster: Some(cluster) })
 }
 

@@ -45,10 +45,10 @@ impl Comparison {
 
     /// Decimals and Protobuf's 64-bit integers are strings in JSON, and are ordered as the numbers that they are.
     fn compare_string(&self, found: &str) -> Option<Ordering> {
-        if self.operator.is_ordering() && self.value.number.is_some() {
-            self.compare_number(Number::parse(found)?)
-        } else {
-            Some(found.cmp(&self.value.text))
+        match (self.operator.is_ordering(), self.value.number, self.value.time) {
+            (true, Some(_), _) => self.compare_number(Number::parse(found)?),
+            (true, _, Some(time)) => time.order_of(found),
+            _ => Some(found.cmp(&self.value.text)),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Parses a field condition. Whatever looks like a query that we do not support is refused, because it would otherwise
 //! become a field or a value that no record has.
 
-use super::{Comparison, FieldCondition, Literal, Number, Operator};
+use super::{Comparison, FieldCondition, Literal, Number, Operator, Time};
 use regex::Regex;
 use std::str::FromStr;
 use std::sync::LazyLock;
@@ -13,15 +13,14 @@ const OPERATOR_CHARACTERS: [char; 5] = ['=', '!', '<', '>', '~'];
 static AND: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)\s+and(?:\s+|$)|\s*&&\s*"));
 static PATH: LazyLock<Regex> = LazyLock::new(|| regex(r"^(?:[^\[\]()]|\[\d{1,9}\])+$"));
 static KEYWORD_IN_PATH: LazyLock<Regex> = LazyLock::new(|| regex(r"(?i)^(?:not|where)\s|\s(?:and|or|like)\s"));
-/// A second comparison after another separator than `and`, or a second condition with an operator of SQL.
+/// An `or`, a second comparison after another separator than `and`, or a second condition with an operator of SQL.
 static QUERY_IN_VALUE: LazyLock<Regex> = LazyLock::new(|| {
     regex(
-        r"(?i)\|\||&&|^[^=]*[,;\s].*[=<>]|\s(?:and|or)\s+(?:not\s|\S+\s+(?:like|in|is|not|contains|between|exists)\b)",
+        r"(?i)\|\||&&|\sor\s|^[^=]*[,;&\s].*[=<>]|\sand\s+(?:not\s|\S+\s+(?:like|in|is|not|contains|between|exists)\b)",
     )
 });
 static LITERAL_BEFORE_KEYWORD: LazyLock<Regex> =
-    LazyLock::new(|| regex(r"(?i)^(?:[-\d.]+|true|false|null)\s+(?:and|or)\b|\sand$"));
-static DATE: LazyLock<Regex> = LazyLock::new(|| regex(r"^\d{4}-\d\d"));
+    LazyLock::new(|| regex(r"(?i)^(?:[-\d.]+|true|false|null)\s+and\b|\sand$"));
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadFieldCondition {
@@ -62,7 +61,8 @@ impl FromStr for FieldCondition {
             check_literal(&value, operator)?;
             comparisons.push(Comparison { path: parse_path(path)?, operator, value });
             if after.is_empty() {
-                return Ok(FieldCondition { comparisons });
+                let is_plain_equality = comparisons.len() == 1 && operator == Operator::Equal && !path.contains('[');
+                return Ok(FieldCondition { comparisons, is_plain_equality });
             }
             rest = &after[AND.find(after).filter(|and| and.start() == 0).ok_or_else(syntax_error)?.end()..];
         }
@@ -101,7 +101,7 @@ fn parse_operator(given: &str) -> Result<Operator, BadFieldCondition> {
 /// Splits the value off the start of `text`. Without quotes, it ends at the first `and` that a comparison follows, so
 /// that `Tom and Jerry` is one value.
 fn split_literal(text: &str) -> Option<(Literal, &str)> {
-    let quoted = |text: String| Literal { text, is_quoted: true, number: None };
+    let quoted = |text: String| Literal { time: Time::parse(&text), text, is_quoted: true, number: None };
     if text.starts_with('"') {
         let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
         return Some((quoted(strings.next()?.ok()?), &text[strings.byte_offset()..]));
@@ -119,16 +119,20 @@ fn split_literal(text: &str) -> Option<(Literal, &str)> {
     let end =
         AND.find_iter(text).find(|and| begins_comparison(&text[and.end()..])).map_or(text.len(), |and| and.start());
     let (value, after) = text.split_at(end);
-    let literal = Literal { text: value.to_owned(), is_quoted: false, number: Number::parse(value) };
+    let literal =
+        Literal { text: value.to_owned(), is_quoted: false, number: Number::parse(value), time: Time::parse(value) };
     (!value.is_empty()).then_some((literal, after))
 }
 
-fn check_literal(Literal { text, is_quoted, number }: &Literal, operator: Operator) -> Result<(), BadFieldCondition> {
+fn check_literal(
+    Literal { text, is_quoted, number, time }: &Literal,
+    operator: Operator,
+) -> Result<(), BadFieldCondition> {
     if *is_quoted {
         Ok(())
     } else if QUERY_IN_VALUE.is_match(text) || LITERAL_BEFORE_KEYWORD.is_match(text) {
         Err(BadFieldCondition::Value { given: text.clone() })
-    } else if operator.is_ordering() && number.is_none() && !DATE.is_match(text) {
+    } else if operator.is_ordering() && number.is_none() && time.is_none() {
         Err(BadFieldCondition::Unordered { given: text.clone() })
     } else {
         Ok(())

@@ -33,6 +33,7 @@ fn a_field_is_compared_by_its_path_and_its_type() {
         "code < 10",
         "id > 9007199254740992",
         "at >= 2026-03-01 and at < 2026-03-02",
+        "at <= 2026-03-01 and at < 2026-03-01 10:30 and at > 2026-03-01T11:00:00+05:00",
         "items.sku != c",
         "customer != null",
         "url = /?a=1&b=2",
@@ -86,7 +87,8 @@ fn other_queries_are_refused() {
         "a=x,b=2",
         "a = x & b = 2",
         "a = x b = 2",
-        "a = 1 or 2",
+        "a = paid or refunded",
+        "a=1&b=2",
         "a = 1 and b",
         "a = x and b like y",
         "a = x and b is null",
@@ -97,4 +99,11 @@ fn other_queries_are_refused() {
     for given in [&malformed[..], &operators, &paths, &joins].concat() {
         assert!(given.parse::<FieldCondition>().is_err(), "{given}");
     }
+}
+
+#[test]
+fn only_one_equality_without_brackets_is_for_a_node_of_version_0_2() {
+    let is_plain = |given: &str| given.parse::<FieldCondition>().unwrap().is_plain_equality;
+    assert!(is_plain("a.b = Tom and Jerry"));
+    assert!(!["a[*].b = 1", "a[0] = 1", "a > 1", "a = 1 and b = 2"].into_iter().any(is_plain));
 }

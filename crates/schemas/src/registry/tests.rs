@@ -33,7 +33,7 @@ impl FakeRegistry {
                 }
             }
         });
-        let settings = RegistrySettings { url, credentials: Some("reader:s3cret\n".to_owned()), ca_pem: None };
+        let settings = RegistrySettings { url, credentials: Some("reader:s3cret".to_owned()), ca_pem: None };
         FakeRegistry { client: Arc::new(HttpRegistry::new(&settings).unwrap()), requests }
     }
 

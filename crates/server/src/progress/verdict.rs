@@ -195,9 +195,15 @@ impl TopicProgress {
         }
     }
 
-    /// Whether the partition is the group's to read. A standalone consumer chooses its partitions.
+    /// Whether the partition is the group's to read. A standalone consumer chooses its partitions, but only its regular
+    /// commits tell it from an operator.
     fn is_read(&self, partition: &GroupPartition, membership: Membership) -> bool {
-        partition.offset.is_some() || !self.is_standalone(membership) || self.memberless_commits < KNOWN_COMMITS_MIN
+        let commits_regularly = self.memberless_commits >= KNOWN_COMMITS_MIN && self.has_recent_commit();
+        partition.offset.is_some() || membership != Membership::Never || !commits_regularly
+    }
+
+    fn has_recent_commit(&self) -> bool {
+        self.ticks - self.last_commit_tick < self.waits.stall_ticks()
     }
 
     fn observe_partitions(&mut self, topic: &GroupTopic, group: &GroupContext) -> Vec<Movement> {
@@ -289,8 +295,7 @@ impl TopicProgress {
             return membership == Membership::Present && self.unassigned_ticks < UNASSIGNED_TICKS;
         }
         // Only its commits show that a standalone consumer runs.
-        let is_recent = self.ticks - self.last_commit_tick < self.waits.stall_ticks();
-        is_recent || self.partitions.values().all(|it| it.waited_ticks < self.waits.stall_ticks())
+        self.has_recent_commit() || self.partitions.values().all(|it| it.waited_ticks < self.waits.stall_ticks())
     }
 
     /// The offset from which the group has records to read, if it has any.

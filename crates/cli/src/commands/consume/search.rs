@@ -171,7 +171,7 @@ impl TopicSearch {
 
     /// Adds the counts of a step, and takes its remaining ranges.
     fn advance(&mut self, step: &mut SearchResponse) -> Result<(), Failure> {
-        let needs_new_syntax = |condition: FieldCondition| !condition.is_plain_equality();
+        let needs_new_syntax = |condition: FieldCondition| !condition.is_plain_equality;
         if step.compared_fields.is_empty() && self.request.field_condition.parse().is_ok_and(needs_new_syntax) {
             return Err(Failure::new("a node of version 0.2 supports only one FIELD = VALUE, without an array index"));
         }
@@ -216,7 +216,7 @@ impl TopicSearch {
         // The fields of a record are compared only if it has the key and the text.
         let has_compared_all = self.is_complete && self.request.key.is_none() && self.request.text.is_empty();
         for (path, _) in self.was_field_found.iter().filter(|(_, was_found)| has_compared_all && !**was_found) {
-            scope += &format!("; no record has a field {path:?} that can be compared");
+            scope += &format!("; no searched record has a field {path:?} that can be compared");
         }
         if self.is_complete {
             format!("{found}; searched {scope}")

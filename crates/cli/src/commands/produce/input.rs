@@ -71,8 +71,13 @@ impl InputReader {
 
 /// The name of the format, if an input that begins with these bytes cannot be split into lines.
 pub fn unsupported_format(start: &[u8]) -> Option<&'static str> {
-    let archives: [(&[u8], _); 3] =
-        [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"PK\x03\x04", "ZIP or Excel")];
+    let archives: [(&[u8], _); 5] = [
+        (b"\x1f\x8b", "gzip"),
+        (b"\x28\xb5\x2f\xfd", "zstd"),
+        (b"\xfd7zXZ", "xz"),
+        (b"BZh91AY&SY", "bzip2"),
+        (b"PK\x03\x04", "ZIP or Excel"),
+    ];
     match encoding_rs::Encoding::for_bom(start) {
         Some((encoding, _)) => (encoding != encoding_rs::UTF_8).then(|| encoding.name()),
         None => archives.iter().find(|(magic, _)| start.starts_with(magic)).map(|(_, name)| *name),

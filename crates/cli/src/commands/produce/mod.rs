@@ -43,7 +43,7 @@ const BUFFER_BYTES_MAX: usize = 8 << 20;
 #[command(after_help = "\
 Each line becomes one record, without its LF or CRLF. The final newline is optional, and an empty file produces no
 records. With --json or --key-delimiter, blank lines are skipped. A line without the delimiter is invalid, unless --key
-is given. Input in UTF-16 and compressed input are refused; only --whole keeps every byte.
+is given. UTF-16 with a byte order mark and compressed input are refused; only --whole keeps every byte.
 
 When it finishes, the command prints the offsets of the acknowledged records, such as 0..3 for three
 records. Acknowledged records have been synced to disk on a majority of the voters.

@@ -23,7 +23,7 @@ pub struct RecordTemplate {
     headers: Vec<Header>,
     /// An empty value stands for a tombstone.
     tombstones: bool,
-    /// Up to this line, a line without the delimiter is a record without a key. See `ResumeState::lenient_lines`.
+    /// Up to this line, each line has the key that version 0.2 gave it, or none. See `ResumeState::lenient_lines`.
     pub lenient_lines: u64,
 }
 
@@ -85,7 +85,7 @@ impl RecordTemplate {
     /// Whether line `number` is blank in an input in which an empty line cannot be a record.
     pub fn skips(&self, line: &[u8], number: u64) -> bool {
         let is_blank = || without_bom(line).trim_ascii().is_empty() && self.split_position(line).is_none();
-        (self.json || self.needs_delimiter(number)) && is_blank()
+        (self.json || (self.key_delimiter.is_some() && number > self.lenient_lines)) && is_blank()
     }
 
     fn needs_delimiter(&self, number: u64) -> bool {
@@ -101,7 +101,8 @@ impl RecordTemplate {
             return self.json_record(line, number);
         }
         let text = line.strip_suffix(b"\r").unwrap_or(line);
-        let line = line.slice_ref(if number == 1 { without_bom(text) } else { text });
+        // Each of several concatenated files can have a byte order mark.
+        let line = line.slice_ref(if number == 1 || number > self.lenient_lines { without_bom(text) } else { text });
         match self.split_position(&line) {
             Some(delimiter) => Ok(self.record(Some(line.slice(..delimiter.start)), line.slice(delimiter.end..))),
             None if self.needs_delimiter(number) => Err(BadRecord::NoDelimiter { number }),

@@ -62,18 +62,21 @@ pub async fn run(args: DeleteKeyArgs, format: Output) -> Exit {
 
     let cluster = cluster.topic_id(topic.id);
     let has_value = find_key(&cluster, &args).await?;
-    let mut spellings: BTreeSet<Bytes> = has_value.keys().map(|(_, key)| key.clone()).collect();
-    spellings.extend((!args.decode).then(|| key.clone().into()));
-    let mut targets: BTreeSet<StoredKey> =
-        has_value.iter().filter(|(_, has)| **has).map(|(at, _)| at.clone()).collect();
-    for (number, _) in numbered_partitions(&topic).filter(|(_, partition)| partition.first_open_offset.is_some()) {
-        targets.extend(spellings.iter().map(|spelling| (number, spelling.clone())));
-    }
-    if has_value.is_empty() && targets.is_empty() {
+    let in_transaction = numbered_partitions(&topic).filter(|(_, it)| it.first_open_offset.is_some());
+    let unsearched: Vec<u32> = in_transaction.map(|(number, _)| number).collect();
+    if has_value.is_empty() {
+        let scope = if unsearched.is_empty() { "" } else { ", apart from those that an open transaction may hide" };
         let hint = if args.decode { "" } else { "; if the keys name a schema, use --decode" };
-        return Err(Failure::new(format!("nothing was deleted: no record of {name:?} has the key {key:?}{hint}")));
+        return Err(Failure::new(format!(
+            "nothing was deleted: no record of {name:?} has the key {key:?}{scope}{hint}"
+        )));
     }
 
+    let mut targets: BTreeSet<StoredKey> =
+        has_value.iter().filter(|(_, has)| **has).map(|(at, _)| at.clone()).collect();
+    for (_, stored_key) in has_value.keys() {
+        targets.extend(unsearched.iter().map(|partition| (*partition, stored_key.clone())));
+    }
     let partitions: BTreeSet<u32> = targets.iter().map(|(partition, _)| *partition).collect();
     let numbers = Vec::from_iter(partitions.iter().map(u32::to_string)).join(", ");
     let what =

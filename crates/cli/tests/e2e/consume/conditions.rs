@@ -39,9 +39,12 @@ fn a_search_names_a_field_that_no_record_has_and_the_first_record_that_it_cannot
     let node = Node::start_with(&[]);
     let user = with_orders(&node);
     let (_, summary) = search(&user, "--where", "id = 3");
-    assert!(summary.contains("first: offset 1 of partition 0") && !summary.contains("no record has"), "{summary}");
+    assert!(
+        summary.contains("first: offset 1 of partition 0") && !summary.contains("no searched record has"),
+        "{summary}"
+    );
     let (_, summary) = search(&user, "--where", "id = 3 and nmae = x");
-    assert!(summary.contains(r#"no record has a field "nmae""#), "{summary}");
+    assert!(summary.contains(r#"no searched record has a field "nmae""#), "{summary}");
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn input_that_would_be_misread_is_refused_by_name() {
         (&b"\xff\xfea\0:\0\n\0"[..], "UTF-16"),
         (b"\x1f\x8b\x08\0", "gzip"),
         (b"a:1\rb:2\r", "CR only"),
-        (b"a;1\n", "line 1 does not have the key delimiter"),
+        (b"a;1\n\n", "line 1 does not have the key delimiter"),
     ] {
         user.write("f", content);
         user.fails("produce -t t -K : f", 1, cause);

@@ -155,6 +155,15 @@ fn a_stopped_group_has_the_backlog_of_a_partition_without_a_commit_before_the_fi
 }
 
 #[test]
+fn an_operator_s_skips_hide_no_partition_of_a_stopped_group() {
+    let mut scenario = Scenario { appended_per_tick: 0, ..Scenario::with_lag(6) };
+    scenario.topic.partitions[1].offset = None;
+    scenario.set_member("");
+    assert!(!scenario.run(0.6, |_, _| 1).contains(&CaughtUp));
+    assert_eq!(scenario.annotated().lag(), Some(6));
+}
+
+#[test]
 fn a_new_group_that_drains_its_first_partition_too_slowly_falls_behind() {
     let mut scenario = Scenario::with_lag(10_000);
     scenario.topic.partitions[1].offset = None;
@@ -168,6 +177,8 @@ fn a_running_standalone_consumer_need_not_read_all_partitions() {
     scenario.set_member("");
     assert_eq!(scenario.run(10.0, every(1)), [Measuring, KeepingUp]);
     assert_eq!(scenario.annotated().partitions[1].lag, None);
+    scenario.run(5.0, |_, _| 0);
+    assert!(scenario.annotated().partitions[1].lag > Some(0), "it has stopped");
 }
 
 #[test]

@@ -24,14 +24,18 @@ export async function deleteKey(topic, keyText, headers) {
   if (!keyText) throw new Error("Enter the key to delete");
   const { partitions } = await callTopic(topic, "");
   const found = await newestRecords(topic, keyText);
+  const isHeld = (partition) => partition.stable_end < partition.next_offset;
+  const scope = partitions.some(isHeld) ? ", apart from those that an open transaction may hide" : "";
+  if (found.length === 0) throw new Error(`No record has this key${scope}`);
+
   const targets = found.filter((record) => record.value !== null);
   // The search cannot see the records of an open transaction.
-  const { key, key_text } = found[0] ?? { key_text: keyText };
-  partitions.forEach(({ stable_end, next_offset }, partition) => {
+  const { key, key_text } = found[0];
+  partitions.forEach((state, partition) => {
     const isTarget = targets.some((it) => it.partition === partition);
-    if (stable_end < next_offset && !isTarget) targets.push({ partition, key, key_text });
+    if (isHeld(state) && !isTarget) targets.push({ partition, key, key_text });
   });
-  if (targets.length === 0) throw new Error(found.length > 0 ? "This key is already deleted" : "No record has this key");
+  if (targets.length === 0) throw new Error("This key is already deleted");
 
   for (const { partition, key, key_text } of targets) {
     const record = { key, key_text, headers, value: null };

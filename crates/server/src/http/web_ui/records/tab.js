@@ -24,7 +24,7 @@ function stateBadge({ state, undecoded, heldBack, deleted }) {
 }
 
 function absentFieldNotices({ state, absentFields }) {
-  const absent = (path) => notice("warn", "No record has a field ", h("code", path), " that can be compared.");
+  const absent = (path) => notice("warn", "No searched record has a field ", h("code", path), " that can be compared.");
   return state === "complete" && absentFields?.map(absent);
 }
 
