@@ -1,15 +1,16 @@
 # The image contains one static binary and nothing else: no shell, no libc, no user database. `ci/image` builds the
 # binary with cargo, without network access, and then this image. The build context holds:
 #
-#   root/seedlog       the statically linked binary; tests also use a debug build, with its libraries in root/
-#   root/tmp/          an empty directory that every user may write, for the data of `seedlog dev`
+#   ARCH/seedlog       the static binary for amd64 or arm64; tests also use a debug build, with its libraries in ARCH/
+#   ARCH/tmp/          an empty directory that every user may write, for the data of `seedlog dev`
 #   data/              an empty directory, so that a new volume belongs to the user below
 FROM scratch
 # `ci/image` adds the version, the commit and the commit's time.
 LABEL org.opencontainers.image.title="seedlog" \
       org.opencontainers.image.description="A Kafka-compatible broker" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY root/ /
+ARG TARGETARCH
+COPY $TARGETARCH/ /
 COPY --chown=65532:65532 data/ /data/
 # Not root. A number, because the image has no user database for a name.
 USER 65532:65532

@@ -1,10 +1,10 @@
-# Checks each change. A tag such as v0.1.0 also publishes the files of a release.
+# Checks each change. `release.yml` calls this, too.
 name: CI
 on:
   push:
     branches: [main]
-    tags: ["v*"]
   pull_request:
+  workflow_call:
 permissions:
   contents: read
 concurrency:
@@ -20,31 +20,19 @@ jobs:
       - uses: ./.github/actions/run-checks
         with: { command: .ci/run, cache: check }
 
-  nightly:
-    if: startsWith(github.ref, 'refs/tags/v')
-    uses: ./.github/workflows/nightly.yml
-
-  release:
-    needs: [check, nightly]
-    if: startsWith(github.ref, 'refs/tags/v')
-    runs-on: ubuntu-24.04
+  readme:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
-    permissions:
-      contents: write
     steps:
       - uses: actions/checkout@v5
-      - uses: mamba-org/setup-micromamba@v2
-        with: { init-shell: none }
-      - name: Install what builds for aarch64
-        run: |
-          sudo apt-get update -q
-          sudo apt-get install -qy gcc-aarch64-linux-gnu
-          rustup target add aarch64-unknown-linux-gnu
-      - run: ci/release "${GITHUB_REF_NAME#v}"
-      - name: Publish the files
-        run: |
-          files=target/releases/${GITHUB_REF_NAME#v}
-          gh release create "$GITHUB_REF_NAME" --verify-tag --title "seedlog ${GITHUB_REF_NAME#v}" \
-            --notes-file "$files/RELEASE-NOTES.md" "$files"/*
-        env:
-          GH_TOKEN: ${{ github.token }}
+      - uses: Swatinem/rust-cache@v2
+      - if: runner.os == 'macOS'
+        run: brew install kcat
+      - if: runner.os == 'Linux'
+        run: sudo apt-get update -q && sudo apt-get install -qy kcat
+      # A terminal on a Mac has this limit, and the runner a higher one.
+      - run: ulimit -Sn 256 && ci/steps/readme

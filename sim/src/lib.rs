@@ -24,7 +24,7 @@
 //! | `side_cluster.rs`, `spawn.rs` | start side clusters, and tasks on simulated machines |
 //! | `command/` | the command line `cargo sim` |
 //! | `each.rs`, `watchdog.rs` | run each seed in a child process, and end a process that hangs |
-//! | `chaos/` | the same plans, clients and checks with real processes, without `cfg(madsim)` |
+//! | `chaos/` | the same plans, clients and checks with real processes, on Linux without `cfg(madsim)` |
 //!
 //! To test your own service against a simulated cluster, implement [`workload::Workload`] and call [`main`].
 
@@ -82,7 +82,7 @@ pub mod workload;
 #[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]
 mod world;
 
-#[cfg(not(madsim))]
+#[cfg(all(target_os = "linux", not(madsim)))]
 #[allow(clippy::disallowed_types, reason = "the files belong to the test and not to a node")]
 pub mod chaos;
 

@@ -5,7 +5,12 @@ fn main() -> std::process::ExitCode {
     seedlog_sim::command::main()
 }
 
-#[cfg(not(madsim))]
+#[cfg(all(target_os = "linux", not(madsim)))]
 fn main() -> std::process::ExitCode {
     seedlog_sim::chaos::main()
+}
+
+#[cfg(all(not(target_os = "linux"), not(madsim)))]
+fn main() -> std::process::ExitCode {
+    seedlog_sim::main(&[])
 }

@@ -5,13 +5,15 @@ import os
 import pytest
 
 from fixtures.processes import run
+from fixtures.tools import ROOT
 from testing.guide import code, container_example, pytest_command
 
 
 def test_the_pytest_examples_pass(tmp_path):
-    text = code("pytest without Docker", "python") + code("Sweep seeds, and trigger one fault", "python")
+    text = code("pytest", "python") + code("Sweep seeds, and trigger one fault", "python")
     (tmp_path / "seedlog").symlink_to(os.environ["SEEDLOG"])
-    output = run(*pytest_command("test_fixture.py", text), env={**os.environ, "PATH": str(tmp_path)})
+    environment = os.environ | {"PATH": str(tmp_path), "PYTHONPATH": str(ROOT / "deploy/python")}
+    output = run(*pytest_command("test_fixture.py", text), "-p", "seedlog.pytest_plugin", env=environment)
     assert "7 passed" in output
 
 

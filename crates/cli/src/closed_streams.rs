@@ -3,7 +3,8 @@
 
 /// The C library calls this before Rust's runtime starts.
 #[used]
-#[unsafe(link_section = ".init_array")]
+#[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
+#[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
 static BEFORE_MAIN: extern "C" fn() = open_in_the_wrong_direction;
 
 extern "C" fn open_in_the_wrong_direction() {

@@ -2,7 +2,6 @@
 //! module in `commands/`. Results go to stdout, everything else to stderr.
 
 mod args;
-#[cfg(target_os = "linux")]
 mod closed_streams;
 mod commands;
 mod connect;
@@ -43,7 +42,7 @@ use args::{
 };
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
-use clap::{ArgMatches, FromArgMatches as _};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use commands::{
     acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
     mirror, node, produce, profile, quota, status, topic, transaction, user,
@@ -89,9 +88,8 @@ fn report(failure: Failure) -> ExitCode {
 }
 
 fn parse_command_line() -> Result<ArgMatches, Failure> {
-    let mut command = args::command();
-    let given = command.try_get_matches_from_mut(std::env::args_os()).unwrap_or_else(|error| exit_with(error));
-    let ProfiledCommand { matches, cluster } = profiles::apply(&command, given)?;
+    let given = args::command().try_get_matches().unwrap_or_else(|error| exit_with(error));
+    let ProfiledCommand { matches, cluster } = profiles::apply(Cli::command(), given)?;
     cluster.into_iter().for_each(question::name_cluster);
     Ok(matches)
 }

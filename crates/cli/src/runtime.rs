@@ -3,7 +3,7 @@
 
 use crate::failure::{Exit, Failure};
 use futures_util::future::LocalBoxFuture;
-use seedlog_runtime::memory::Budget;
+use seedlog_runtime::memory::{Budget, limit_allocator};
 use std::time::Duration;
 use tokio::runtime::Builder;
 
@@ -27,7 +27,6 @@ pub fn run_node(budget: Budget, node: impl Future<Output = Exit>) -> Exit {
     if std::thread::available_parallelism().is_ok_and(|cores| cores.get() > budget.threads_max()) {
         builder.worker_threads(budget.threads_max());
     }
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
     limit_allocator(budget);
     run_on(builder, Box::pin(node))
 }
@@ -48,29 +47,6 @@ fn explain_bus_errors() {
     }
     // SAFETY: `stop` has the signature of a signal handler.
     unsafe { libc::signal(libc::SIGBUS, stop as extern "C" fn(libc::c_int) as libc::sighandler_t) };
-}
-
-/// Limits the unused memory that the allocator retains.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-fn limit_allocator(budget: Budget) {
-    // SAFETY: each call only sets a number.
-    unsafe {
-        // By default, there are eight arenas for each core, and each keeps the most memory that it ever needed.
-        libc::mallopt(libc::M_ARENA_MAX, (budget.threads_max() / 2).min(16) as libc::c_int);
-        // With a small budget, trade speed for memory: return large buffers to the system immediately, and disable
-        // transparent huge pages.
-        if budget.bytes() < 512 << 20 {
-            libc::mallopt(libc::M_MMAP_THRESHOLD, 512 << 10);
-            libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
-            libc::prctl(libc::PR_SET_THP_DISABLE, 1_usize, 0_usize, 0_usize, 0_usize);
-        }
-        // With a large budget, reuse the buffers of batches instead of having the kernel zero new pages for each. The
-        // free space retained at the top of all arenas is at most an eighth of the budget.
-        if budget.bytes() >= 2 << 30 {
-            libc::mallopt(libc::M_MMAP_THRESHOLD, 16 << 20);
-            libc::mallopt(libc::M_TRIM_THRESHOLD, (budget.bytes() / 128).min(64 << 20) as libc::c_int);
-        }
-    }
 }
 
 /// Takes a box, so that the runtime is compiled once, and not for each command.

@@ -8,6 +8,9 @@
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, clippy::disallowed_macros)]
 
+#[cfg(windows)]
+compile_error!("seedlog runs on Linux and macOS. On Windows, build it in WSL: https://aka.ms/wsl");
+
 #[cfg(not(madsim))]
 pub mod accept;
 mod blocking;
@@ -20,10 +23,12 @@ pub mod disk;
 mod fair_semaphore;
 pub mod histogram;
 mod lock;
+pub mod machine;
 pub mod member_ips;
 pub mod memory;
 pub mod network;
 mod owner;
+pub mod pipe;
 mod probe;
 pub mod process;
 pub mod rng;

@@ -1,4 +1,17 @@
-//! What the operating system knows about this process. Available only on Linux.
+//! What the operating system knows about this process.
+
+use std::time::Duration;
+
+const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Sends this process SIGTERM when its parent, `parent_pid`, has ended in any way. Only Linux has an event for that.
+pub async fn end_with_parent(parent_pid: u32) {
+    while std::os::unix::process::parent_id() == parent_pid {
+        crate::clock::sleep(PARENT_CHECK_INTERVAL).await;
+    }
+    // SAFETY: the calls take and return only numbers.
+    unsafe { libc::kill(libc::getpid(), libc::SIGTERM) };
+}
 
 /// The numbers that Prometheus' own client libraries show for each process.
 #[derive(Debug, Clone, Copy, PartialEq)]

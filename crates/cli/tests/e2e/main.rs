@@ -3,6 +3,8 @@
 //!
 //! Each directory has the tests of one subject. `fixtures` has their shared helpers.
 
+// The tests use Linux's namespaces, mounts and /proc.
+#![cfg(target_os = "linux")]
 // The lints are for the product. Tests read its files and wait for its processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 

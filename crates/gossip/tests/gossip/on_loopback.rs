@@ -166,6 +166,8 @@ async fn a_change_reaches_all_nodes_and_no_node_is_declared_dead() {
 }
 
 /// As behind the address of a load balancer: the node is asked at one address and responds with the one it advertises.
+/// Only Linux has a second loopback address.
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_node_is_joined_through_an_address_that_it_does_not_advertise() {
     let socket = Socket::bind("0.0.0.0:0".parse().unwrap()).await.unwrap();

@@ -32,15 +32,8 @@ impl RealDisk {
 /// Raises the number of files that this process may have open to the hard limit, and returns it. Each connection takes
 /// one, and so does each open segment of a log.
 pub fn raise_open_files_max() -> io::Result<u64> {
-    let mut limit = open_files_limit()?;
-    if limit.rlim_cur < limit.rlim_max {
-        limit.rlim_cur = limit.rlim_max;
-        // SAFETY: `limit` is valid, and outlives the call.
-        if unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &limit) } != 0 {
-            return Err(io::Error::last_os_error());
-        }
-    }
-    Ok(limit.rlim_cur)
+    // On macOS, the hard limit is infinite, and a setting of the kernel is the real one.
+    rlimit::increase_nofile_limit(u64::MAX)
 }
 
 /// From now on, a write beyond the limit of the file size (`ulimit -f`) fails. Without this call, the operating system
@@ -52,23 +45,12 @@ pub fn fail_too_long_files() {
 
 /// How many files this process may have open.
 pub fn open_files_max() -> io::Result<u64> {
-    open_files_limit().map(|limit| limit.rlim_cur)
+    rlimit::Resource::NOFILE.get_soft()
 }
 
 /// How large a file of this process may be (`ulimit -f`).
 pub fn file_bytes_max() -> io::Result<u64> {
-    // SAFETY: `limit` has room for what the call fills in.
-    read_limit(|limit| unsafe { libc::getrlimit(libc::RLIMIT_FSIZE, limit) }).map(|limit| limit.rlim_cur)
-}
-
-fn open_files_limit() -> io::Result<libc::rlimit> {
-    // SAFETY: as above.
-    read_limit(|limit| unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, limit) })
-}
-
-fn read_limit(read: impl FnOnce(&mut libc::rlimit) -> libc::c_int) -> io::Result<libc::rlimit> {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    if read(&mut limit) == 0 { Ok(limit) } else { Err(io::Error::last_os_error()) }
+    rlimit::Resource::FSIZE.get_soft()
 }
 
 /// The permissions of a new directory at `path`, before the umask. Only the owner has access, unless the parent has the
@@ -471,16 +453,5 @@ mod tests {
         fs::write(&path, "records").unwrap();
         fs::hard_link(&path, dir.path().join("backup")).unwrap();
         assert_eq!(remove(), None, "it has a hard link");
-    }
-
-    #[test]
-    fn the_limit_of_open_files_is_raised_as_far_as_it_goes() {
-        let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-        // SAFETY: `limit` has room for what the call fills in.
-        assert_eq!(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) }, 0);
-        let lower = libc::rlimit { rlim_cur: limit.rlim_max - 1, ..limit };
-        // SAFETY: `lower` is valid. One file less does not disturb other tests in this process.
-        assert_eq!(unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &lower) }, 0);
-        assert_eq!(raise_open_files_max().unwrap(), limit.rlim_max);
     }
 }

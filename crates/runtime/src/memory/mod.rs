@@ -12,6 +12,7 @@
 
 mod account;
 mod admission;
+mod allocator;
 mod budget;
 #[cfg(not(madsim))]
 mod counted;
@@ -32,6 +33,7 @@ mod transport;
 pub(crate) use account::connections_max;
 pub use account::{Account, Accounts, CallerRank, Charge, accounts};
 pub use admission::{ConnectionShares, TooManyConnections};
+pub use allocator::limit_allocator;
 pub use budget::{Budget, available, container_limit};
 #[cfg(not(madsim))]
 pub use counted::ChargedSocket;

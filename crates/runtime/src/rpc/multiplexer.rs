@@ -109,12 +109,9 @@ impl AcceptedConnection {
         let AcceptedConnection { socket, connection, caller } = self;
         limit_unread_bytes(tcp(&socket));
         // The protocol has no pings, and load balancers drop idle connections silently.
-        #[cfg(target_os = "linux")]
-        {
-            let every = std::time::Duration::from_secs(20);
-            let probes = socket2::TcpKeepalive::new().with_time(every).with_interval(every);
-            let _ = socket2::SockRef::from(tcp(&socket)).set_tcp_keepalive(&probes);
-        }
+        let every = std::time::Duration::from_secs(20);
+        let probes = socket2::TcpKeepalive::new().with_time(every).with_interval(every);
+        let _ = socket2::SockRef::from(tcp(&socket)).set_tcp_keepalive(&probes);
 
         let from = caller.address.map_or_else(|| "a client".to_owned(), |address| address.to_string());
         let (reader, writer) = stream::split(socket);

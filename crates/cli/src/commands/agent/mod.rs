@@ -51,6 +51,10 @@ pub struct DevOptions {
     /// Report the node as starting until stdin ends, which says that the topics and users exist
     #[arg(long)]
     await_fixtures: bool,
+
+    /// Shut down when this process, which has started the node, has ended
+    #[arg(long, value_name = "PID")]
+    parent_pid: Option<u32>,
 }
 
 impl From<SettingError> for Failure {
@@ -83,6 +87,9 @@ pub async fn serve(settings: Settings, dev: DevOptions, logs: Logs, format: Outp
     let node = LocalChecks::new(&config, Some(&settings.security()))?;
     let diagnostics = ProcessDiagnostics::start(node, print::settings(&settings.printable), logs);
     config.program = Some(diagnostics.clone());
+    if let Some(parent_pid) = dev.parent_pid {
+        drop(spawn(seedlog_runtime::process::end_with_parent(parent_pid)));
+    }
     if dev.await_fixtures {
         diagnostics.set_creating_fixtures(true);
         let diagnostics = diagnostics.clone();

@@ -64,7 +64,8 @@ pub async fn run(args: BenchArgs, format: Output) -> Exit {
         }
     };
 
-    let file_system = temporary.as_ref().and_then(|temporary| target::file_system(temporary.dir.path()));
+    let file_system =
+        temporary.as_ref().and_then(|temporary| seedlog_runtime::machine::file_system(temporary.dir.path()));
     if file_system.as_deref() == Some("tmpfs") {
         eprintln!("the data directory is on tmpfs, where a sync does nothing; use --data-dir for a real disk");
     }

@@ -5,7 +5,7 @@ use seedlog_agent::{Agent, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -35,17 +35,4 @@ impl TemporaryNode {
             Err(_) => Err(Failure::new(format!("the node is not ready after {READY_TIMEOUT:?}"))),
         }
     }
-}
-
-/// The kernel's name for the type of the file system of `path`. `None` on systems without /proc.
-pub fn file_system(path: &Path) -> Option<String> {
-    #[allow(clippy::disallowed_methods, reason = "not a file of the log")]
-    let mounts = std::fs::read_to_string("/proc/self/mounts").ok()?;
-    let mounts = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(1);
-        Some((PathBuf::from(fields.next()?), fields.next()?))
-    });
-    // The innermost mount point, and of several mounts there the last.
-    let above = mounts.filter(|(point, _)| path.starts_with(point));
-    above.max_by_key(|(point, _)| point.components().count()).map(|(_, kind)| kind.to_owned())
 }

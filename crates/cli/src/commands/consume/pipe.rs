@@ -5,9 +5,9 @@
 
 use crate::failure::Failure;
 use crate::output::{self, StdoutState, check_write};
+use seedlog_runtime::pipe::{PipeReader, reader_of};
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 use std::time::Duration;
 
@@ -26,13 +26,14 @@ pub fn hand_over(bytes: &[u8]) -> Result<usize, Failure> {
     }
 
     let mut pause = PAUSE_MIN;
+    let mut taken = 0;
     loop {
-        // In this order, because the reader may take more just before it ends.
-        let is_reader_gone = is_reader_gone(&stdout.file);
-        let unread = unread_bytes(&stdout.file).map_err(failed)?;
-        if unread == 0 || is_reader_gone {
-            // The pipe may also hold the bytes of another writer.
-            return Ok(stdout.written.saturating_sub(unread));
+        // The pipe may also hold the bytes of another writer.
+        let without = |unread: usize| stdout.written.saturating_sub(unread);
+        match reader_of(&stdout.file).map_err(failed)? {
+            PipeReader::Present { unread_bytes: 0 } => return Ok(stdout.written),
+            PipeReader::Present { unread_bytes } => taken = without(unread_bytes),
+            PipeReader::Gone { unread_bytes } => return Ok(unread_bytes.map_or(taken, without)),
         }
         std::thread::sleep(pause);
         pause = PAUSE_MAX.min(pause + pause / 4);
@@ -52,21 +53,5 @@ impl Write for CountedStdout {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-fn is_reader_gone(pipe: &File) -> bool {
-    let mut polled = libc::pollfd { fd: pipe.as_raw_fd(), events: 0, revents: 0 };
-    // SAFETY: the pointer is to one valid structure, as the second argument says.
-    unsafe { libc::poll(&mut polled, 1, 0) > 0 }
-}
-
-/// A pipe keeps its bytes after its reader has ended.
-fn unread_bytes(pipe: &File) -> io::Result<usize> {
-    let mut unread: libc::c_int = 0;
-    // SAFETY: this request writes one `c_int`.
-    match unsafe { libc::ioctl(pipe.as_raw_fd(), libc::FIONREAD, &mut unread) } {
-        0 => Ok(unread as usize),
-        _ => Err(io::Error::last_os_error()),
     }
 }

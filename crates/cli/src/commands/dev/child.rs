@@ -25,7 +25,6 @@ pub struct NodeProcess {
 }
 
 impl NodeProcess {
-    /// Must be called from the main thread: the kernel stops a child when the thread that started it ends.
     /// `processors` is the node's share of the machine.
     pub fn start(
         number: usize,
@@ -52,10 +51,10 @@ impl NodeProcess {
         command.args(["--output", "json", "--log-format", "text"]);
         command.args(["--log", log.unwrap_or("warn")]);
         command.args(spec.awaits_fixtures.then_some("--await-fixtures"));
+        command.arg(format!("--parent-pid={}", std::process::id()));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // In its own process group the child gets no Ctrl-C from the terminal. The parent stops it.
         command.process_group(0);
-        end_with_parent(&mut command);
 
         let mut process = command.spawn().map_err(failed)?;
         let stdout = process.stdout.take().expect("it was piped");
@@ -115,21 +114,6 @@ impl Drop for NodeProcess {
         }
     }
 }
-
-#[cfg(target_os = "linux")]
-fn end_with_parent(command: &mut Command) {
-    // SAFETY: the closure makes one system call, which allocates no memory and takes no lock.
-    unsafe {
-        command.pre_exec(|| match libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGTERM) {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        });
-    }
-}
-
-/// On other systems a child outlives a killed parent.
-#[cfg(not(target_os = "linux"))]
-fn end_with_parent(_: &mut Command) {}
 
 /// Prints each line in one piece, with the node's name.
 fn forward_log_lines(name: &str, mut lines: impl BufRead) {

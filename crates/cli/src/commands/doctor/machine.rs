@@ -1,17 +1,14 @@
 //! Checks the machine's resource limits and clock synchronisation.
 
-// Only the log's files must be accessed through the runtime's disk. The kernel's limits are read directly from /proc.
-#![allow(clippy::disallowed_methods)]
-
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
 use seedlog_runtime::disk::open_files_max;
+use seedlog_runtime::machine::{is_clock_unsynchronised, maps_max};
 
 /// The lowest acceptable limit on open files. A node uses a quarter of them for the log and the rest for connections.
 const OPEN_FILES_MIN: u64 = 4096;
 /// The lowest acceptable limit on memory mappings. A busy node needs a few hundred for indexes, stacks and libraries.
 const MAPS_MIN: u64 = 4096;
-const MAPS_FILE: &str = "/proc/sys/vm/max_map_count";
 
 /// `needs_clock` is true if the nodes of the cluster run on several machines.
 pub fn findings(needs_clock: bool) -> Vec<Finding> {
@@ -24,9 +21,7 @@ pub fn findings(needs_clock: bool) -> Vec<Finding> {
         )
     });
 
-    // Systems other than Linux have no such limit.
-    let maps = std::fs::read_to_string(MAPS_FILE).ok().and_then(|text| text.trim().parse().ok());
-    let maps = maps.filter(|max: &u64| *max < MAPS_MIN).map(|max| {
+    let maps = maps_max().filter(|max| *max < MAPS_MIN).map(|max| {
         finding(
             "FEW_MAPS",
             Certainty::Likely,
@@ -44,18 +39,4 @@ pub fn findings(needs_clock: bool) -> Vec<Finding> {
         )
     });
     files.into_iter().chain(maps).chain(clock).collect()
-}
-
-/// Whether the kernel says that nothing synchronises its clock.
-#[cfg(target_os = "linux")]
-fn is_clock_unsynchronised() -> bool {
-    // SAFETY: all fields are numbers, for which zero is valid.
-    let mut time: libc::timex = unsafe { std::mem::zeroed() };
-    // SAFETY: `time` is valid and outlives the call. Without modes, the call only reads.
-    unsafe { libc::adjtimex(&mut time) == libc::TIME_ERROR }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_clock_unsynchronised() -> bool {
-    false
 }
