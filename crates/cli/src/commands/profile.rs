@@ -33,13 +33,16 @@ Examples:
         connection: Connection,
     },
     /// Choose the profile for all later commands
+    #[command(after_help = "Examples:\n  seedlog profile use prod\n  seedlog profile use none")]
     Use {
         /// Profile name, or `none`
         name: String,
     },
     /// List the profiles
+    #[command(after_help = "Examples:\n  seedlog profile list")]
     List,
     /// Delete a profile
+    #[command(after_help = "Examples:\n  seedlog profile delete prod")]
     Delete {
         /// Profile name
         name: String,

@@ -427,6 +427,7 @@ fn errors_name_the_operation_and_the_path_on_the_simulated_disk() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_full_real_disk_says_so_by_kind_as_the_simulated_one_does() {
     let full = RealDisk::new().open(Path::new("/dev/full"), OpenMode::ReadWrite).unwrap();
     let error = full.write_all_at(b"x", 0).unwrap_err();

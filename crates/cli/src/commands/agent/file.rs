@@ -31,7 +31,7 @@ impl ConfigFile {
                 content.lines().filter(|line| !line.trim_start().starts_with('#')).try_for_each(text::check_decoded);
             checked.map(|()| content).map_err(|error| SettingError::Encoding { path: path.to_owned(), error })
         };
-        let whole: Json = match path.extension().and_then(|extension| extension.to_str()) {
+        let whole: Json = match path.extension().map(|it| it.to_string_lossy().to_lowercase()).as_deref() {
             Some("yaml" | "yml") => {
                 serde_saphyr::from_str(&read()?).map_err(|it| unparseable("YAML", it.to_string()))?
             }

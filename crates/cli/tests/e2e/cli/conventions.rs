@@ -37,9 +37,9 @@ fn a_message_and_a_key_come_from_the_command_line() {
     let addr = ["--addr", node.rpc.as_str()];
     let sent = must(&[&["produce", "-k", "k", "-m", "hello", "-m", "-two\nlines"][..], &addr].concat(), b"");
     assert_eq!(text(&sent), "2 records acknowledged, offsets 0..2\n");
-    must(&[&["produce", "--key-delimiter", ":"][..], &addr].concat(), b"ada:1:2\nnone\n");
+    must(&[&["produce", "--key-delimiter", ":", "--key", "other"][..], &addr].concat(), b"ada:1:2\nnone\n");
     let shown = must(&[&["consume", "--format", "%o/%k/%s;"][..], &addr].concat(), b"");
-    assert_eq!(text(&shown), "0/k/hello;1/k/-two\nlines;2/ada/1:2;3//none;");
+    assert_eq!(text(&shown), "0/k/hello;1/k/-two\nlines;2/ada/1:2;3/other/none;");
     must(&[&["produce", "-K", "=", "-H", "a=1"][..], &addr].concat(), b"k=v");
     let shown = must(&[&["consume", "-o", "-1", "-c", "1", "--format", "%h/%k/%s"][..], &addr].concat(), b"");
     assert_eq!(text(&shown), "a=1/k/v");

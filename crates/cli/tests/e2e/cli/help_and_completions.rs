@@ -7,9 +7,9 @@ fn commands(path: &[&str]) -> Vec<String> {
     let help = text(&must(&[path, &["--help"]].concat(), b""));
     // The top-level help has no room for a heading, so its list follows the usage line.
     let before_list = if path.is_empty() { "<COMMAND>\n" } else { "Commands:\n" };
-    let listed = help.split(before_list).nth(1).unwrap_or_default().split("\n\n").next().unwrap();
+    let listed = help.split(before_list).nth(1).unwrap_or_default().lines().take_while(|line| line.starts_with("  "));
     // A long description continues in a line with more spaces.
-    let first = listed.lines().filter(|line| !line.starts_with("   "));
+    let first = listed.filter(|line| !line.starts_with("   "));
     let names: Vec<String> = first.map(|line| line.split_whitespace().next().unwrap().to_owned()).collect();
     assert!(!path.is_empty() || names.len() > 10, "{names:?}");
     names.into_iter().filter(|name| name != "help").collect()

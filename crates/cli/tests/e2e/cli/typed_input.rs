@@ -72,8 +72,10 @@ fn kafka_s_settings_for_retention_ask_like_their_flags() {
     let user = User::of(&format!("PLAINTEXT://{}", node.rpc));
     user.must("produce -m a");
     user.fails("topic set default --config retention.ms=1000", 2, "the records older than 1s");
-    assert_eq!(user.json("topic set default --config retention.ms=604800000")["age_ms_max"], 604_800_000);
-    assert_eq!(user.json("topic set default --max-age -1")["age_ms_max"], 0);
+    let age_after =
+        |change: &str| user.json(&format!("topic set default {change}"))["retention"]["age_ms_max"].as_u64();
+    assert_eq!(age_after("--config retention.ms=604800000"), Some(604_800_000));
+    assert_eq!(age_after("--max-age -1"), None);
 }
 
 #[test]

@@ -152,13 +152,7 @@ fn a_removed_node_says_so_also_after_a_restart_and_is_ready_when_it_votes_again(
         assert!(own["not_ready"].as_str().unwrap().starts_with("removed from the cluster"), "{own}");
 
         signal("-KILL", &cluster.pid(gone));
-        let again = within(SOON, || {
-            let said = cluster.stderr();
-            let command = said.split_once(&format!("{name} exited "))?.1.split_once("\n  seedlog ")?.1;
-            Some(command.split_once('\n')?.0.to_owned())
-        });
-        let args: Vec<&str> = again.split(' ').collect();
-        processes.push(Process::start(name, &mut seedlog(&args)));
+        processes.push(Process::start(name, seedlog(&[]).args(cluster.restart_arguments(gone))));
         within(SOON, || get(http, "/readyz").filter(|answer| answer.body.contains("REMOVED")));
 
         must(&[&["cluster", "replace", cluster.text(replaced, "name"), name], &addr[..]].concat(), b"");

@@ -16,7 +16,7 @@ fn compaction_begins_only_after_a_confirmation_and_readers_skip_its_gaps() {
     for policy in ["compact", "compact,delete"] {
         user.fails(&format!("topic set t --cleanup-policy {policy}"), 2, "all but the last record of each key");
     }
-    user.fails("topic set t --config cleanup.policy=compact", 2, "use --cleanup-policy");
+    user.fails("topic set t --config cleanup.policy=compact", 2, "all but the last record of each key");
     assert_eq!(user.json("topic describe t")["cleanup_policy"], "delete");
 
     user.must("topic set t --cleanup-policy compact --config min.compaction.lag.ms=3600000 --yes");
@@ -32,7 +32,8 @@ fn compaction_begins_only_after_a_confirmation_and_readers_skip_its_gaps() {
     assert_eq!(consume(&user, "t --from -3 -n 2"), "4:d:1 6:b:NULL");
 
     user.write("input", "a:5\nb:5\nno key\n");
-    user.fails("produce -t t -K : input", 1, "line 3 has no key, but the topic is compacted");
+    user.fails("produce -t t -K : input", 1, "line 3 does not have the key delimiter");
+    user.fails("produce -t t input", 1, "line 1 has no key, but the topic is compacted");
 }
 
 #[test]

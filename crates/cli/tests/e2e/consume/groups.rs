@@ -129,7 +129,7 @@ fn a_single_reader_commits_by_http_and_a_backup_has_its_committed_offset() {
     let wanted = r#"{"offsets":[{"topic":"t","topic_id":1,"partition":0,"offset":2,"metadata":"m"}]}"#;
     assert_eq!(text(node.curl("GET", path, "").body.as_ref()).trim(), wanted);
     let metrics = text(node.curl("GET", "/metrics", "").body.as_ref());
-    assert!(metrics.contains("seedlog_group_lag_records{group=\"a/b\",topic=\"t\"} 1\n"), "{metrics}");
+    assert!(metrics.contains("seedlog_group_lag_records{group=\"a/b\",topic=\"t\"} 3\n"), "{metrics}");
 
     user.must("backup create backup");
     user.must("backup restore backup restored");

@@ -27,14 +27,14 @@ fn assert_prints(user: &User, flags: &str, wanted: &str) {
 }
 
 #[test]
-fn a_partition_starts_and_ends_at_the_first_record_that_reaches_the_time() {
+fn a_time_range_is_exact_and_a_follower_or_group_starts_at_the_first_record_that_reaches_the_time() {
     let (_node, user) = start();
-    assert_prints(&user, "--from @5", "BCE");
+    assert_prints(&user, "--from @5", "BE");
     assert_prints(&user, "--from @5 --group g", "BCE");
     assert_prints(&user, "--from @5 --follow -n 3", "BCE");
     assert_prints(&user, "--from @5 --follow -p 0 -n 2", "BC");
     assert_prints(&user, "--from -0s", "E");
-    assert_prints(&user, "--until @5", "AD");
+    assert_prints(&user, "--until @5", "ACD");
     assert_prints(&user, "-p 0 --from 1 --until 2", "B");
     assert_prints(&user, "--until 1", "AD");
     assert_prints(&user, "--until 100", "ABCDE");

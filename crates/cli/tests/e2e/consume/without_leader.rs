@@ -65,7 +65,7 @@ fn the_last_node_serves_its_committed_records_and_the_command_says_that_the_end_
         ("-t orders --from 1 -n 2", "b\nc\n"),
         ("-t orders --from 2", "c\n"),
         ("-t orders --from -1", "c\ne\n"),
-        ("-t orders --from @3", "b\nc\nd\ne\n"),
+        ("-t orders --from @3", "b\nd\ne\n"),
         ("-t orders --from @4", "d\ne\n"),
         ("-t orders --until 1", "a\nd\n"),
         ("-t unknown", ""),
@@ -87,14 +87,10 @@ fn a_node_that_restarted_without_a_majority_serves_its_records() {
     fill(&cluster, 0);
 
     kill(&cluster, 0);
-    let command = within(SOON, || {
-        let said = cluster.stderr();
-        let flags = said.lines().find_map(|line| line.strip_prefix("  seedlog agent "))?;
-        Some(format!("agent {flags}"))
-    });
+    let arguments = cluster.restart_arguments(0);
     kill(&cluster, 1);
     signal("-KILL", &cluster.pid(2));
-    let _survivor = Agent::start(command.split(' ').map(str::to_owned).collect());
+    let _survivor = Agent::start(arguments);
 
     let addrs = [0, 1, 2].map(|number| cluster.text(number, "rpc_addr")).join(",");
     let read = within(SOON, || Some(consume(&addrs, "-t orders")).filter(|read| !read.stdout.is_empty()));

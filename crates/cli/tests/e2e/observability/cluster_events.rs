@@ -54,9 +54,7 @@ fn each_change_of_a_cluster_is_one_line() {
     let warnings = |name: &str| count(&logged(&cluster, name), "WARN ") + count(&logged(&cluster, name), "ERROR ");
     assert_eq!([&*leader, other].map(warnings), [1, 1], "{}", cluster.stderr());
 
-    let said = cluster.stderr();
-    let again = said.lines().find_map(|line| line.strip_prefix("  seedlog agent ")).unwrap();
-    let _again = Process::start("follower", seedlog(&["agent"]).args(again.split(' ')));
+    let _again = Process::start("follower", seedlog(&[]).args(cluster.restart_arguments(cluster.number(dead))));
     let reachable = format!("{} is reachable again", shown(dead));
     for name in [&*leader, other] {
         within(SOON, || saw(name, &reachable));

@@ -203,9 +203,10 @@ fn each_line_is_appended_once_although_producers_and_the_leader_are_killed_and_t
     let cluster = Cluster::start(&[]);
     let user = User::of(&[0, 1, 2].map(|number| cluster.text(number, "rpc_addr")).join(","));
     user.must("topic create t --partitions 3");
-    let resume = format!("{RESUME} -K :");
+    let resume = format!("{RESUME} --json");
     let line = |number: u64| {
-        if number.is_multiple_of(2) { format!("{number:020}\n") } else { format!("{}:{number}\n", number % 7) }
+        let key = (number % 2 == 1).then(|| (number % 7).to_string());
+        format!("{}\n", serde_json::json!({"key_text": key, "value_text": number.to_string()}))
     };
     let records = || user.json("topic describe t")["records"].as_u64().unwrap();
     for round in 1..=5 {

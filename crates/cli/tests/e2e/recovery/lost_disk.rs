@@ -76,13 +76,9 @@ fn the_command_that_dev_prints_is_safe_on_an_empty_disk() {
     let addr = cluster.text(0, "rpc_addr");
     must(&["produce", "--addr", addr], b"one\n");
     signal("-KILL", &cluster.pid(0));
-    let printed = within(SOON, || {
-        let said = cluster.stderr();
-        let command = said.lines().find_map(|line| line.strip_prefix("  seedlog agent "))?;
-        Some(format!("agent {command}"))
-    });
+    let arguments = cluster.restart_arguments(0);
     std::fs::remove_dir_all(dir.path().join("node-1")).unwrap();
-    let _again = Agent::start(printed.split(' ').map(str::to_owned).collect());
+    let _again = Agent::start(arguments);
     within(SOON, || has_the_record(addr));
 }
 

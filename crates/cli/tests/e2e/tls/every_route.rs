@@ -51,12 +51,21 @@ impl Intruder {
             _ if !self.is_user() || method.starts_with("raft.") => "Unauthenticated",
             "GetServers" | "ServerReflectionInfo" => "Ok",
             "ListTopics" | "ListGroups" | "ListTransactions" | "GetTopicDefaults" if self == WithOtherRights => "Ok",
+            "SurveyServers" if self == WithOtherRights => "Ok",
             _ => "PermissionDenied",
         }
     }
 
     fn http_status(self, route: &str) -> u16 {
-        let lists = ["GET /v1/topics", "GET /v1/groups", "GET /v1/transactions", "GET /v1/servers", "GET /v1/activity"];
+        let lists = [
+            "GET /v1/topics",
+            "GET /v1/groups",
+            "GET /v1/transactions",
+            "GET /v1/servers",
+            "GET /v1/activity",
+            "GET /v1/health",
+            "GET /v1/topic-defaults",
+        ];
         match route {
             "GET /livez" | "GET /readyz" => 200,
             _ if !self.is_user() => 401,

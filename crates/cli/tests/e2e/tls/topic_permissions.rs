@@ -132,8 +132,15 @@ async fn no_route_shows_the_records_the_name_or_the_existence_of_another_topic()
 
     // The rows of the table use the topic `default` or the cluster.
     for (_, method, message, routes) in TABLE {
-        let allowed =
-            ["GetServers", "GetTopicDefaults", "RegisterProducer", "ListTopics", "ListGroups", "ListTransactions"];
+        let allowed = [
+            "GetServers",
+            "SurveyServers",
+            "GetTopicDefaults",
+            "RegisterProducer",
+            "ListTopics",
+            "ListGroups",
+            "ListTransactions",
+        ];
         let is_allowed = allowed.iter().any(|name| method.ends_with(name));
         assert_eq!(grpc(shop, method, *message).await, if is_allowed { "Ok" } else { "PermissionDenied" }, "{method}");
         for (route, body) in *routes {
