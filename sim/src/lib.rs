@@ -47,6 +47,8 @@ pub mod trace;
 mod access;
 #[cfg_attr(not(madsim), allow(dead_code, reason = "chaos/ uses a part of it"))]
 mod client;
+#[cfg(not(madsim))]
+mod hosts;
 #[cfg(madsim)]
 mod incident;
 #[cfg(madsim)]

@@ -286,6 +286,8 @@ pub mod tests {
         task.apply_changes();
     }
 
+    /// Seed 795696874: a node that knew the earlier incarnation only from gossip, as down, ignored the new one as
+    /// older.
     #[tokio::test]
     async fn a_node_whose_clock_was_set_back_is_told_its_newer_incarnation() {
         let mut task = task().await;

@@ -19,8 +19,6 @@ mod power;
 mod run;
 mod supervisor;
 
-pub use node::address;
-
 use crate::history::Violation;
 use crate::plan::{Plan, plan};
 use clap::Parser;

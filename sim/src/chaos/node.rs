@@ -2,26 +2,16 @@
 
 use super::network::Host;
 use super::{RunPaths, power};
+use crate::hosts::{RPC_PORT, ip};
 use crate::plan::Config;
 use rand_chacha::ChaCha12Rng;
 use std::fs::{self, File};
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 pub const NODES: u32 = 3;
 
 const GOSSIP_PORT: u16 = 8401;
-const RPC_PORT: u16 = 8400;
-
-/// The gRPC address of a node. There is one cluster.
-pub fn address(_site: u32, number: u32) -> String {
-    format!("{}:{RPC_PORT}", ip(number))
-}
-
-fn ip(number: u32) -> Ipv4Addr {
-    Ipv4Addr::new(10, 9, 0, number as u8)
-}
 
 fn name(number: u32) -> String {
     format!("node-{number}")

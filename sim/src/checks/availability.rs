@@ -310,6 +310,7 @@ mod tests {
         assert_eq!(availability.observe(5 * SECOND, &health, &raised, 3), Ok(()));
     }
 
+    /// Seed 44000742: a node won a pre-vote, and its disk stalled for ten seconds before the vote was written.
     #[test]
     fn a_term_that_began_before_the_leader_was_elected_may_reach_a_stalled_disk_much_later() {
         let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);

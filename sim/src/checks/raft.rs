@@ -401,6 +401,7 @@ pub(super) mod tests {
         assert!(sees(&[&[behind(2, 5), behind(3, 5), leader()]]).is_err());
     }
 
+    /// Seed 80000052: counting such a node is safe, because it votes for no candidate that has less.
     #[test]
     fn a_node_that_knows_that_its_tail_is_lost_counts_with_its_acknowledged_entries() {
         let before = || [node(2, (1, 5), (1, 4)), node(3, (1, 4), (1, 4)), leads(node(1, (1, 5), (1, 4)), 1)];

@@ -1,7 +1,7 @@
 //! The machine on which a client runs.
 
 #[cfg(not(madsim))]
-pub use {crate::chaos::address, real::ClientMachine};
+pub use {crate::hosts::address, real::ClientMachine};
 #[cfg(madsim)]
 pub use {crate::machine::address, simulated::ClientMachine};
 

@@ -285,6 +285,8 @@ mod tests {
         result
     }
 
+    /// Seed 31002453: a follower caught up through a snapshot whose records had been relocated again, and took the
+    /// location of the snapshot for confirmed.
     #[test]
     fn each_new_location_needs_its_own_confirmation() {
         assert_eq!(read_while_catching_up(3, 3).unwrap(), 3);

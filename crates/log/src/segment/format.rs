@@ -282,6 +282,7 @@ mod tests {
         }
     }
 
+    /// Fuzzing found that a batch number or an offset of 2^64-1 with a valid checksum caused an overflow.
     #[test]
     fn headers_round_trip() {
         let batch = BatchHeader { length: 9, number: 8, committed: Some(0), first_index: 6, count: 5 };

@@ -212,6 +212,7 @@ fn a_segment_that_was_cut_meanwhile_is_not_put_back() {
     assert_eq!(values(&log.opened), ["value 0", "another"]);
 }
 
+/// Seed 795919747: a truncation removed later segments before it had checked the one that it keeps.
 #[test]
 fn a_truncation_at_damaged_entries_fails_and_removes_no_file() {
     let mut log = in_use();
@@ -280,6 +281,7 @@ fn repair_at_start(disk: &SimDisk, peer: &BTreeMap<u64, Entry>, damaged: &Path) 
     panic!("it does not open");
 }
 
+/// Seed 3460819: the scrub stopped at the last entry of a segment, before its seals.
 #[test]
 fn the_scrub_finds_a_damaged_seal_that_a_start_would_take_for_damage() {
     let mut log = in_use();

@@ -237,6 +237,8 @@ fn a_read_fails_only_at_the_damaged_offset() {
     }
 }
 
+/// Seed 1440289: a purge came before the seal of the relocation. A bit flipped, and the next start took the only copy
+/// of the records for a torn tail.
 #[test]
 fn damage_in_a_relocation_is_no_torn_tail_once_the_old_segment_is_gone() {
     let (disk, mut log) = two_topics();

@@ -293,6 +293,8 @@ mod tests {
         assert!(is_refused(&query.check(LocalView { committed: Some(9), before: id(1, 4), ..LocalView::default() })));
     }
 
+    /// Seed 2807: the leader had lost a committed entry. Its only copy was on a node that did not know of the commit,
+    /// and could not learn of it before the repair.
     #[test]
     fn entries_between_two_of_one_term_are_served_by_a_log_with_the_last_of_them() {
         let between = query(id(2, 4), id(2, 8), true);

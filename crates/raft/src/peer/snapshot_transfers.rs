@@ -52,6 +52,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
+    /// Seed 96003836: the leader processed a conflict after the response to the snapshot that resolves it, and took it
+    /// for a second loss of entries.
     #[tokio::test]
     async fn a_request_overlaps_a_transfer_that_ended_after_it_was_sent() {
         let transfers = SnapshotTransfers::default();

@@ -302,6 +302,8 @@ mod tests {
         Arc::new(DiskSpace::new(disk, "/raft/0".into(), reserve_bytes))
     }
 
+    /// Seed 632: a follower compared each of many requests with the same free space, and a write failed on the full
+    /// disk.
     #[tokio::test]
     async fn accepted_requests_take_space_before_they_are_written() {
         let space = space(1_500, 1_000);
@@ -312,6 +314,7 @@ mod tests {
         assert!(space.reserve(WritePurpose::Records, 300).await.is_ok());
     }
 
+    /// Seed 40000217: a follower accepted a batch larger than its reserve, based on the free space of 100 ms ago.
     #[tokio::test]
     async fn a_large_request_is_accepted_only_if_the_disk_has_space_at_that_moment() {
         let space = space(100_000, 8_000);

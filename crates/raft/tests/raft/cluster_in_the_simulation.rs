@@ -315,6 +315,7 @@ async fn a_removed_leader_makes_no_further_change() {
     assert_eq!(machines[other as usize - 1].node().await.monitor().status().members.len(), 2);
 }
 
+/// openraft refuses a change until the previous one is committed. Its metrics may not show the new leader yet.
 #[tokio::test]
 async fn a_new_leader_makes_a_change_although_the_last_one_is_not_committed_yet() {
     let machines = cluster().await;
@@ -426,6 +427,7 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
     replaced.await.unwrap();
 }
 
+/// The first entry of a change wakes the autopilot, which must not take the change for an abandoned one.
 #[tokio::test]
 async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
     let machines = cluster().await;

@@ -32,6 +32,7 @@ fn compaction_replaces_a_value_only_by_a_committed_one() {
     assert_eq!((consume(&user, "t").as_str(), ranges(&node)), ("0:a:1 3:b:2", 0.0));
 }
 
+/// After such a skip, the later records of the transaction in that partition would count as committed.
 #[test]
 fn a_mirror_cannot_skip_the_records_of_an_open_transaction() {
     let node = Node::start_with(&[]);

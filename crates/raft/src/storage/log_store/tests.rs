@@ -172,6 +172,7 @@ async fn purged_entries_are_left_out_of_a_read_without_an_error() {
     assert_eq!(store.limited_get_log_entries(4, 6).await.unwrap()[0], records(1, 4));
 }
 
+/// Seed 3980002: a purge went past the end of a read for a slow follower, and the leader stopped.
 #[tokio::test]
 async fn a_read_that_a_purge_overtakes_leaves_the_entries_out_without_an_error() {
     let (mut store, _state_machine) = open(&SimDisk::new(1));

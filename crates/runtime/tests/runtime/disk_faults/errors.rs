@@ -255,6 +255,7 @@ fn removing_a_file_makes_room_when_the_last_handle_is_gone() {
     assert_eq!(disk.used_bytes(), 0);
 }
 
+/// Seed 62000102: a power loss undid a truncation whose space was in use again, so the disk held more than its size.
 #[test]
 fn space_that_a_power_loss_may_restore_stays_reserved() {
     let disk = new_disk();
