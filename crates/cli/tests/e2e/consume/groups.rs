@@ -101,7 +101,7 @@ fn records_that_stdout_does_not_take_are_not_committed() {
     assert_eq!(sorted(user.must("consume -t t -g g")), "abcde");
 
     // The record is larger than the pipe, and the test does not read the pipe.
-    user.write("f", &"x".repeat(500_000));
+    user.write("f", "x".repeat(500_000));
     user.must("produce -t t -p 0 f");
     let log = LogFile::new("consume");
     let child = user.command("consume -t t -g g").stdout(Stdio::piped()).stderr(log.writer()).spawn().unwrap();

@@ -9,7 +9,7 @@ use std::io::{BufRead as _, BufReader};
 fn start() -> (Node, User) {
     let node = Node::start_with(&[]);
     let user = User::of(&node.rpc);
-    user.write("old", &"{\"value_text\":\"old\",\"timestamp_ms\":1000}\n".repeat(100));
+    user.write("old", "{\"value_text\":\"old\",\"timestamp_ms\":1000}\n".repeat(100));
     user.must("produce -t t --json old");
     user.must("group seek g -t t --to 90 --yes");
     (node, user)

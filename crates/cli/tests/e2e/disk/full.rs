@@ -157,7 +157,7 @@ fn a_disk_that_overwritten_records_of_many_partitions_have_filled_accepts_record
     let node = Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--segment-bytes-max=1MiB"], &[]);
     let user = User::of(&node.rpc);
     user.must("topic create t --partitions 100");
-    user.write("input", &(0..KEYS).map(|key| format!("{key}:{key:10000}\n")).collect::<String>());
+    user.write("input", (0..KEYS).map(|key| format!("{key}:{key:10000}\n")).collect::<String>());
     let produce = || user.command("produce -t t -K : input").output().unwrap().status.success();
     let accepted = (0..).take_while(|_| produce()).count();
     assert!(accepted > 3, "{accepted}");

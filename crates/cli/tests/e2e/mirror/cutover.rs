@@ -115,7 +115,7 @@ fn a_group_must_not_lose_unread_records_to_the_retention_that_the_copy_gets() {
     let it = Move::start();
     // The source keeps the records, because they are in its newest segment.
     it.source.must("topic create t --max-bytes 1MiB");
-    it.source.write("input", &format!("{}\n", "x".repeat(100_000)).repeat(20));
+    it.source.write("input", format!("{}\n", "x".repeat(100_000)).repeat(20));
     it.source.must("produce -t t --compression none input");
     it.source.must("consume -t t -g slow -n 1");
     it.is_refused("the group \"slow\" has yet to read records");
@@ -236,7 +236,7 @@ fn a_cutover_does_not_hold_the_keys_of_a_compacted_topic_in_memory() {
     let it = Move::start();
     it.source.must("topic create t --cleanup-policy compact");
     let key = "k".repeat(100_000);
-    it.source.write("input", &(0..1_500).map(|number| format!("{number}{key}:value\n")).collect::<String>());
+    it.source.write("input", (0..1_500).map(|number| format!("{number}{key}:value\n")).collect::<String>());
     it.source.must("produce -t t -K : --compression lz4 input");
 
     let mut cutover = it.start_cutover();

@@ -13,12 +13,12 @@ fn lines(partition: u32, count: usize) -> String {
 fn a_line_goes_to_its_partition_unless_a_flag_overrides_it() {
     let node = Node::start_with(&[]);
     let user = User::of(&node.rpc);
-    user.write("f", &lines(4, 60));
+    user.write("f", lines(4, 60));
     user.must("topic create t --partitions 6");
     user.must("produce -t t --json f");
     assert_eq!(user.must("consume -t t --format %p"), "4".repeat(60));
 
-    user.write("copy", &user.must("consume t --json"));
+    user.write("copy", user.must("consume t --json"));
     user.must("topic create small -p 4");
     let refused = "line 1 names partition 4, but the last partition is 3";
     user.fails("produce -t small --json copy", 1, refused);
@@ -34,14 +34,14 @@ fn each_run_with_resume_chooses_the_same_partitions() {
     let user = User::of(&node.rpc);
     let resume = "produce -t t --json --resume f";
     user.must("topic create t -p 3");
-    user.write("f", &lines(2, 5));
+    user.write("f", lines(2, 5));
     user.must(resume);
     user.fails(&format!("{resume} --repartition"), 1, "the first run had");
 
     user.must("topic set t --partitions 4 --yes");
-    user.write("f", &[lines(2, 5), lines(3, 2)].concat());
+    user.write("f", [lines(2, 5), lines(3, 2)].concat());
     user.fails(resume, 1, "line 6 names partition 3, but the last partition is 2; correct this line");
-    user.write("f", &[lines(2, 5), lines(0, 2)].concat());
+    user.write("f", [lines(2, 5), lines(0, 2)].concat());
     user.must(resume);
     assert_eq!(user.must("consume t --format %p"), "0022222");
 }

@@ -181,7 +181,7 @@ fn a_forgotten_producer_is_replaced_only_if_all_its_lines_were_acknowledged() {
     let forget = || {
         let mut state: Value = serde_json::from_str(&user.read("f.seedlog")).unwrap();
         state["producer_id"] = 7.into();
-        user.write("f.seedlog", &state.to_string());
+        user.write("f.seedlog", state.to_string());
     };
     forget();
     for grown in ["a\nb\nc\n", "a\nb\nc\nd\n"] {
@@ -210,7 +210,7 @@ fn each_line_is_appended_once_although_producers_and_the_leader_are_killed_and_t
     };
     let records = || user.json("topic describe t")["records"].as_u64().unwrap();
     for round in 1..=5 {
-        user.write("f", &(0..round * ROUND).map(line).collect::<String>());
+        user.write("f", (0..round * ROUND).map(line).collect::<String>());
         let before = records();
         let leader = (round == 5).then(|| cluster.number(&cluster.leaders(0)[0]));
         let mut producer = Process::start("produce", &mut user.command(&resume));

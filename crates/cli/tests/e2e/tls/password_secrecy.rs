@@ -69,7 +69,7 @@ fn no_password_is_in_logs_traces_debug_bundles_backups_or_the_data_directory() {
 
     assert_eq!(node.terminate(), Some(0));
     assert!(node.stderr().contains("TRACE") && printed.contains("TRACE"));
-    root.write("node.log", &node.stderr());
+    root.write("node.log", node.stderr());
     root.write("commands.log", &printed);
 
     let with_names = files_with(&root, &["billing".to_owned(), "SetUser".to_owned()]);

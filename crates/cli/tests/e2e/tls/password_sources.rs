@@ -68,7 +68,7 @@ fn a_mirror_has_a_login_for_each_cluster() {
         .with("SEEDLOG_FROM_PASSWORD", source.add_user("reader"))
         .with("SEEDLOG_PASSWORD", destination.add_user("writer"));
     let authorities = clusters.each_ref().map(|it| std::fs::read_to_string(it.certs.file("ca.pem")).unwrap());
-    mirror.write("ca.pem", &authorities.concat());
+    mirror.write("ca.pem", authorities.concat());
     source.must("acl allow reader --consume --topic * --group *");
     destination.must("acl allow writer --consume --produce --admin --topic * --group *");
     source.must("produce -t orders -m ordered -m paid");
