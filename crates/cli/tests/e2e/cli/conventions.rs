@@ -44,7 +44,7 @@ fn a_message_and_a_key_come_from_the_command_line() {
     let shown = must(&[&["consume", "-o", "-1", "-c", "1", "--format", "%h/%k/%s"][..], &addr].concat(), b"");
     assert_eq!(text(&shown), "a=1/k/v");
     let hint = fails(&[&["produce", "hello world"][..], &addr].concat(), b"");
-    assert!(hint.contains("seedlog produce -m \"hello world\""), "{hint}");
+    assert!(hint.contains("seedlog produce -m 'hello world'"), "{hint}");
 }
 
 #[test]
