@@ -1,6 +1,9 @@
 //! A node serves a user only if a state that the node has applied allows it. A node may lag, but it refuses a password
 //! only if the cluster does, so a login after an acknowledged `user add` is never refused.
 //!
+//! The workload also demands that tails and connections end within a second after their node has applied a revocation,
+//! and that a node which has long reached no majority only tells users to try again.
+//!
 //! This file does not depend on the simulation: [`AccessAttempt`] gets the states of the model and returns what is
 //! wrong.
 

@@ -321,6 +321,24 @@ mod tests {
         assert_eq!(availability.observe(5 * SECOND, &healthy(), &written, 3), Ok(()));
     }
 
+    /// Seed 31001192: a leader without a majority goes silent, so that the others elect a successor. It stays silent
+    /// when a link comes back.
+    #[test]
+    fn a_leader_that_has_lost_its_majority_may_be_replaced_although_its_links_work_again() {
+        let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
+        for (settled_ms, may_be_replaced) in [(3_100, true), (3_700, false)] {
+            let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
+            let mut health = cut_off(healthy());
+            health.set_link_intact(1, 2, false, 0);
+            availability.observe(0, &health, &led(), 3).unwrap();
+            availability.observe(SECOND, &health, &led(), 3).unwrap();
+            health.set_link_intact(1, 2, true, SECOND);
+            let now_ns = SECOND + settled_ms * 1_000_000;
+            availability.observe(now_ns, &health, &led(), 3).unwrap();
+            assert_eq!(availability.observe(now_ns + 1, &health, &raised, 3).is_ok(), may_be_replaced);
+        }
+    }
+
     #[test]
     fn canary_no_leader_although_two_nodes_hear_each_other() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);
@@ -333,6 +351,7 @@ mod tests {
         assert_eq!(AvailabilityCheck::new(HEARTBEAT_MS).observe(10 * SECOND, &alone, &no_leader, 3), Ok(()));
     }
 
+    /// Seed 7600474: at a heartbeat of 450 ms, one lost vote request costs more than 10 s.
     #[test]
     fn slow_heartbeats_allow_a_longer_election() {
         let no_leader = nodes([node(1, (1, 3)), node(2, (1, 3)), node(3, (1, 3))]);

@@ -16,6 +16,7 @@ pub mod groups;
 mod in_order;
 mod linearizable;
 pub mod log_time;
+pub mod lone_write;
 pub mod mirror;
 pub mod one_truth;
 mod prefix;
@@ -40,6 +41,9 @@ use crate::history::{History, Violation};
 use std::collections::BTreeSet;
 
 type Check = fn(&History) -> Result<(), Violation>;
+
+/// The check that a scenario still has the events that it expects.
+pub const SITUATION: &str = "situation";
 
 pub const ALL: [(&str, Check); 36] = [
     ("topics", checked_elsewhere),
@@ -77,7 +81,7 @@ pub const ALL: [(&str, Check); 36] = [
     ("backup", checked_elsewhere),
     ("rollback", checked_elsewhere),
     ("incident", checked_elsewhere),
-    ("situation", checked_elsewhere),
+    (SITUATION, checked_elsewhere),
 ];
 
 /// Runs all checks for each partition, and returns the first violation of each check. They are sorted by time, and

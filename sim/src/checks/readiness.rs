@@ -62,20 +62,12 @@ impl ReadinessCheck {
         self.counted.retain(|number| self.cut_off.contains_key(number));
     }
 
-    /// Checks the readiness that a node reports. `has_all_fields` means that no node runs the previous release, whose
-    /// leaders do not tell their followers that they have no majority.
+    /// Checks the readiness that a node reports.
     ///
     /// # Errors
     /// A description of what is wrong.
-    pub fn check_report(
-        &mut self,
-        now_ns: u64,
-        number: u32,
-        ready: bool,
-        heartbeat_ms: u64,
-        has_all_fields: bool,
-    ) -> Result<(), String> {
-        let Some(since_ns) = self.known_cut_off_since_ns(now_ns, number, heartbeat_ms, has_all_fields) else {
+    pub fn check_report(&mut self, now_ns: u64, number: u32, ready: bool, heartbeat_ms: u64) -> Result<(), String> {
+        let Some(since_ns) = self.known_cut_off_since_ns(now_ns, number, heartbeat_ms) else {
             return Ok(());
         };
         if ready {
@@ -91,17 +83,10 @@ impl ReadinessCheck {
     }
 
     /// Since when the node reaches no majority, if it must have noticed this by `at_ns`.
-    pub fn known_cut_off_since_ns(
-        &self,
-        at_ns: u64,
-        number: u32,
-        heartbeat_ms: u64,
-        has_all_fields: bool,
-    ) -> Option<u64> {
+    pub fn known_cut_off_since_ns(&self, at_ns: u64, number: u32, heartbeat_ms: u64) -> Option<u64> {
         let &Isolation { since_ns, reached, .. } = self.cut_off.get(&number)?;
         let heartbeats = if reached == 1 { ALONE_HEARTBEATS } else { IN_A_MINORITY_HEARTBEATS };
-        let is_known = reached == 1 || has_all_fields;
-        (is_known && at_ns >= since_ns + heartbeats * heartbeat_ms * 1_000_000 + SLACK_NS).then_some(since_ns)
+        (at_ns >= since_ns + heartbeats * heartbeat_ms * 1_000_000 + SLACK_NS).then_some(since_ns)
     }
 
     /// How many nodes have noticed in time that they reach no majority, since the last call.
@@ -144,7 +129,7 @@ mod tests {
         let running: BTreeSet<u32> = running.iter().copied().collect();
         readiness.observe(0, &health, &running, &running, 3);
         readiness.observe(ms * MS, &health, &running, &running, 3);
-        (readiness.check_report(ms * MS, 1, ready, 100, true), readiness.take_noticed_count())
+        (readiness.check_report(ms * MS, 1, ready, 100), readiness.take_noticed_count())
     }
 
     #[test]
@@ -162,8 +147,8 @@ mod tests {
         readiness.observe(0, &health, &running, &running, 3);
         health.set_cut(1, 2, false);
         readiness.observe(4_000 * MS, &health, &running, &running, 3);
-        assert_eq!(readiness.check_report(4_500 * MS, 1, true, 100, true), Ok(()));
-        assert!(readiness.check_report(8_500 * MS, 1, true, 100, true).is_err());
+        assert_eq!(readiness.check_report(4_500 * MS, 1, true, 100), Ok(()));
+        assert!(readiness.check_report(8_500 * MS, 1, true, 100).is_err());
     }
 
     #[test]
@@ -186,7 +171,7 @@ mod tests {
             for now_ns in [0, LATER] {
                 readiness.observe(now_ns, &health, &alone, &alone, 3);
             }
-            assert_eq!(readiness.check_report(LATER, 1, true, 100, true).is_ok(), has_pause);
+            assert_eq!(readiness.check_report(LATER, 1, true, 100).is_ok(), has_pause);
         }
     }
 }

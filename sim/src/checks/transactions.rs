@@ -3,6 +3,10 @@
 //! - *atomic*: a commit has all parts of one transaction and nothing else, and its client has asked for it. An
 //!   acknowledged commit has happened. No new epoch aborts a transaction that an application has checkpointed.
 //! - *once*: the committed transactions of an input partition cover its inputs in order, without a gap or a repeat.
+//!   No former member commits, and `require_stable` waits for pending offsets.
+//!
+//! The workload adds *live*: after heal, abandoned transactions end, the end of a new one wakes its readers, and each
+//! reader gets past the aborted records.
 
 use crate::model::{EndCause, EndedTransaction, Mismatch};
 use std::collections::{BTreeMap, BTreeSet};

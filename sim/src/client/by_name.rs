@@ -108,7 +108,8 @@ pub async fn read(world: World, client: Client, topic: &'static str, partition: 
             let answer =
                 ExistenceResponse { client: BY_NAME, topic_id, exists: true, called_ns, returned_ns: now_ns() };
             world.lock().history.existences.push(answer);
-            fetcher::record_read(&world, BY_NAME, TopicPartition { topic, topic_id, partition }, vec![record]);
+            let place = TopicPartition { topic, topic_id, partition };
+            fetcher::record_read(&world, BY_NAME, place, ReadProtocol::Grpc.call_at(called_ns), vec![record]);
             world.count("read_by_name");
         }
         Ok(Err(error)) => {

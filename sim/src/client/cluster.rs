@@ -254,11 +254,12 @@ pub async fn return_late(context: ClientContext) {
 
 async fn tail_from(context: ClientContext, start: Start) {
     let ClientContext { client: number, place, mut rng, plan, world, .. } = context;
+    let call = ReadProtocol::Grpc.call_now();
     let mut tail = connect_to_partition(number, &plan, place).tail(start);
     loop {
         let error = match tail.next().await {
             Ok(record) => {
-                consumer::record_tail_read(&world, number, place, record);
+                consumer::record_tail_read(&world, number, place, call, record);
                 continue;
             }
             Err(error) => error,
@@ -278,12 +279,13 @@ async fn tail_from(context: ClientContext, start: Start) {
 /// Follows the tails of all partitions of a topic, and passes each record to `on_record`.
 pub async fn tail_topic(context: ClientContext, on_record: impl Fn(&Record)) {
     let ClientContext { client: number, place, mut rng, plan, world, .. } = context;
+    let call = ReadProtocol::Grpc.call_now();
     let mut tail = connect_to_topic(number, &plan, place).topic_tail(Start::Earliest);
     loop {
         let TailError { partition, error } = match tail.next().await {
             Ok(record) => {
                 on_record(&record);
-                consumer::record_tail_read(&world, number, place.with(record.partition), record);
+                consumer::record_tail_read(&world, number, place.with(record.partition), call, record);
                 continue;
             }
             Err(error) => error,

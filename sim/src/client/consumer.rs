@@ -13,6 +13,7 @@ pub async fn tail(context: ClientContext) {
         Caller::new(&plan, number).at(place).with_tail_records_max(if number.is_multiple_of(2) { 1 } else { 16 });
     loop {
         let start = next.map_or(Start::Earliest, Start::Offset);
+        let call = ReadProtocol::Grpc.call_now();
         let Ok(mut records) = caller.fresh_client().consume_stream(start).await else {
             caller.fail_over();
             madsim::time::sleep(draw_backoff(&mut rng)).await;
@@ -26,7 +27,7 @@ pub async fn tail(context: ClientContext) {
             match record {
                 Ok(record) => {
                     next = Some(record.offset + 1);
-                    record_tail_read(&world, number, place, record);
+                    record_tail_read(&world, number, place, call, record);
                 }
                 Err(error) => {
                     world.event(format!("consumer {number}: {error}"));
@@ -48,13 +49,14 @@ pub async fn tail(context: ClientContext) {
 }
 
 /// Checks a record that a tail has delivered, and adds it to the history.
-pub fn record_tail_read(world: &World, client: u32, place: TopicPartition, record: Record) {
+pub fn record_tail_read(world: &World, client: u32, place: TopicPartition, call: ReadCall, record: Record) {
     fetcher::check_record(world, client, place, &record);
     let mut world = world.lock();
     let at_ns = now_ns();
-    world
-        .trace
-        .event(at_ns, format!("client {client} reads offset {} of term {} in {place}", record.offset, record.term));
+    world.trace.event(
+        at_ns,
+        format!("client {client} reads offset {} of term {} in {place} {call}", record.offset, record.term),
+    );
     world.tails.insert((client, place), (record.offset + 1, at_ns));
     world.history[place].consumed.push(ReadRecord::new(client, &record, at_ns));
 }

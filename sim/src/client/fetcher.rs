@@ -121,7 +121,7 @@ async fn fetch_from_time(world: &World, client: &Client, number: u32, place: Top
     match client.fetch(fetch).await {
         Ok(records) => {
             let found = records.first().map(|record| record.offset);
-            record_read(world, number, place, records);
+            record_read(world, number, place, ReadProtocol::Grpc.call_at(called_ns), records);
             record_response(world, number, place, called_ns, PartitionFact::Since { time_ms, found, next: 0 });
             world.count("start_at_a_time");
             true
@@ -168,7 +168,7 @@ async fn fetch_and_check(
                 world.count("waited_and_read");
             }
             record_response(world, number, place, called_ns, PartitionFact::Hit { offset: last });
-            Some(record_read(world, number, place, records))
+            Some(record_read(world, number, place, ReadProtocol::Grpc.call_at(called_ns), records))
         }
         Err(error) => {
             check_read_error(world, number, place, &error);
@@ -199,11 +199,17 @@ async fn fetch_and_check(
 
 /// Checks that the records of a read are committed and consecutive, and adds them to the history. Returns their
 /// timestamps.
-pub fn record_read(world: &World, client: u32, place: TopicPartition, records: Vec<Record>) -> Vec<i64> {
+pub fn record_read(
+    world: &World,
+    client: u32,
+    place: TopicPartition,
+    call: ReadCall,
+    records: Vec<Record>,
+) -> Vec<i64> {
     let at_ns = now_ns();
     if let Some((first, last)) = records.first().zip(records.last()) {
         let offsets = first.offset..last.offset + 1;
-        world.event(format!("client {client} reads offsets {offsets:?} of {place}"));
+        world.event(format!("client {client} reads offsets {offsets:?} of {place} {call}"));
     }
 
     for record in &records {

@@ -18,6 +18,7 @@ pub mod local;
 mod machine;
 mod prepared_write;
 pub mod producer;
+mod read_call;
 pub mod reader;
 pub mod records;
 pub mod requests;
@@ -41,6 +42,7 @@ pub use prepared_write::PreparedWrite;
 pub use producer::record_produce_response;
 pub use rand::RngExt;
 pub use rand_chacha::ChaCha12Rng;
+pub use read_call::{ReadCall, ReadProtocol};
 pub use responses::*;
 pub use seedlog_client::{
     ApiError, Client, Compression, Error, Fencing, Options, Outcome as Certainty, Record, TopicChange,

@@ -28,8 +28,9 @@ pub async fn read_range(
 ) {
     while !offsets.is_empty() {
         let start = Start::Offset(offsets.start);
+        let call = ReadProtocol::Grpc.call_now();
         match client.fetch(Fetch { start, records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO }).await {
-            Ok(records) => offsets.start += fetcher::record_read(&world, number, place, records).len() as u64,
+            Ok(records) => offsets.start += fetcher::record_read(&world, number, place, call, records).len() as u64,
             // A trim may have removed the records.
             Err(error) => match error.out_of_range() {
                 Some(range) if offsets.start < range.start => offsets.start = range.start,

@@ -46,8 +46,8 @@ struct Cli {
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0  all checks passed (shrink: the smallest plan was written; bugs: every bug was caught)
-  1  a check failed, a run died, or a sweep missed a declared state (bugs: a bug was not caught;
+  0  all checks passed (shrink: the smallest plan was written; bugs, scenarios: every bug was caught)
+  1  a check failed, a run died, or a sweep missed a declared state (bugs, scenarios: a bug was not caught;
      mutants: a survivor has no verdict)
   2  wrong arguments, a file that cannot be read or written, or a failed build";
 
@@ -61,6 +61,8 @@ enum Task {
     Shrink(shrink::ShrinkArgs),
     /// Measure how many seeds catch each planted bug; writes sim/bugs/MATRIX.md
     Bugs(bugs::BugsArgs),
+    /// Check that each scenario fails with the planted bug that it names, and passes without it
+    Scenarios(bugs::scenarios::ScenariosArgs),
     /// Sweep a random sample of mutants; use it through ci/mutants
     Mutants(mutants::MutantsArgs),
     /// Check determinism: run each seed in two processes and two build modes, and compare
@@ -138,10 +140,11 @@ pub fn main() -> ExitCode {
         Task::Run(args) => one::run_one(&args),
         Task::Sweep(args) => sweep::sweep(&args),
         Task::Shrink(args) => shrink::shrink(&args),
-        Task::Bugs(_) | Task::Mutants(_) if !workload::custom().is_empty() => {
+        Task::Bugs(_) | Task::Scenarios(_) | Task::Mutants(_) if !workload::custom().is_empty() => {
             Err("this command tests seedlog itself; run it with `cargo sim` in its repository".to_owned())
         }
         Task::Bugs(args) => bugs::bugs(&args),
+        Task::Scenarios(args) => bugs::scenarios::check_scenarios(&args),
         Task::Mutants(args) => mutants::mutants(&args),
         Task::Meta(args) => meta::meta(&args),
         Task::Plan { seed, options } => {

@@ -287,6 +287,7 @@ impl MirrorContext {
         let topic = Caller::new(&self.destination, MIRROR).retry_until_ok(described).await;
         let copy_place = TopicPartition { topic_id: topic.id, ..place };
         let source = read_all(&cluster::connect_to_partition(MIRROR, &self.source, place), world).await;
+        let call = crate::client::ReadProtocol::Grpc.call_now();
         let copy = read_all(&cluster::connect_to_partition(MIRROR, &self.destination, copy_place), world).await;
         if let Err(what) = check(&source, &copy) {
             world.fail("mirror", format!("in {place}, {what}"));
@@ -306,7 +307,7 @@ impl MirrorContext {
 
         // The checks of the source also know the records that it has trimmed.
         let copied = copy.records.into_iter().map(|record| Record { term: 0, append_time_ms: 0, ..record });
-        fetcher::record_read(world, MIRROR, place, copied.collect());
+        fetcher::record_read(world, MIRROR, place, call, copied.collect());
     }
 
     /// Returns when the destination has the committed offsets of the source.

@@ -39,6 +39,14 @@ pub struct RequiredPermission {
 }
 
 impl AccessState {
+    /// Whether a node that was in `earlier_states` has had a key for this login, and has applied the removal of each.
+    pub fn has_revoked(&self, login: &Login, earlier_states: &[&AccessState]) -> bool {
+        // A restart may take the node back to a state before the key was set, which revokes nothing.
+        let applied = earlier_states.iter().filter(|state| state.index <= self.index);
+        let keys: Vec<_> = applied.filter_map(|state| state.key_of(login)).collect();
+        !keys.is_empty() && keys.iter().all(|key| !self.keys.contains(key))
+    }
+
     /// The key that the login matches. PLAIN and Basic use the newest key of the user.
     pub fn key_of(&self, login: &Login) -> Option<&UserKey> {
         let is_usable = |key: &&UserKey| login.mechanism.is_none_or(|mechanism| mechanism == key.credential.mechanism);
@@ -135,5 +143,23 @@ fn describe(change: &AccessChange) -> String {
         AccessChange::DeleteCredential { user, mechanism } => format!("deletes {} of user {user}", mechanism.name()),
         AccessChange::AddBinding(binding) => format!("adds the ACL {binding}"),
         AccessChange::RemoveBinding(binding) => format!("removes the ACL {binding}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Seed 1993840943: a node that starts with a new disk lacks a valid password until it has caught up.
+    #[test]
+    fn a_node_that_catches_up_has_revoked_no_login() {
+        let login = Login { user: "ann", password: "secret".to_owned(), mechanism: None };
+        let password = Password::new("ann".to_owned(), b"secret".to_vec()).unwrap();
+        let key = UserKey { user: "ann".to_owned(), credential: password.credential(Mechanism::ALL[0], b"salt", 1) };
+        let with_key = AccessState { index: 5, keys: vec![key], ..AccessState::default() };
+        let without_key = |index| AccessState { index, ..AccessState::default() };
+        assert!(!without_key(4).has_revoked(&login, &[&with_key]));
+        assert!(!with_key.has_revoked(&login, &[&with_key]));
+        assert!(without_key(6).has_revoked(&login, &[&with_key]));
     }
 }

@@ -3,10 +3,10 @@
 
 use super::POLL_EVERY;
 use crate::checks::gossip::{self, GossipViews};
-use crate::checks::{self, space};
+use crate::checks::{self, lone_write, space};
 use crate::client::last_writes::{self, LoneWrite};
 use crate::client::{RECOVERY_TIMEOUT, inspector, reader};
-use crate::history::{Outcome, Produce};
+use crate::history::Outcome;
 use crate::machine::Machine;
 use crate::plan::{Fault, Plan};
 use crate::supervisor::{BitRotReaction, Supervisor};
@@ -168,21 +168,14 @@ pub(super) async fn check_lone_write(plan: &Plan, world: &World, clients: &Clien
 
     let LoneWrite { call, has_woken_reader } =
         clients.examine(last_writes::produce_alone(plan.clone(), world.clone())).await;
-    let Produce { called_ns, outcome, .. } = call;
     let latency_ns_max = IDLE_LATENCY_MAX.as_nanos() as u64;
-    let backoff_ns = world.lock().backoff_end_ns.saturating_sub(called_ns);
-    match outcome {
-        Outcome::Acked { at_ns, .. } if at_ns - called_ns > backoff_ns + latency_ns_max => {
-            let latency_ns = at_ns - called_ns;
-            world.fail("liveness", format!("after heal, a single record was acknowledged only after {latency_ns} ns"));
-        }
-        Outcome::Acked { .. } => {}
-        // A forwarded call can time out during the backoff, and still be committed after it.
-        _ if backoff_ns > 0 => madsim::time::sleep(Duration::from_nanos(backoff_ns)).await,
-        _ => return world.fail("liveness", format!("after heal, a single record was not acknowledged: {outcome:?}")),
+    let backoff_end_ns = world.lock().backoff_end_ns;
+    if let Err(what) = lone_write::check(&call, has_woken_reader, backoff_end_ns, latency_ns_max) {
+        return world.fail("liveness", what);
     }
-    if !has_woken_reader && backoff_ns == 0 {
-        world.fail("liveness", "the next record did not end a wait at the end of the log");
+    if call.outcome == Outcome::Unknown {
+        // The record may still be committed after the backoff.
+        madsim::time::sleep(Duration::from_nanos(backoff_end_ns - call.called_ns)).await;
     }
 
     madsim::time::sleep(2 * IDLE_LATENCY_MAX).await;

@@ -80,7 +80,7 @@ pub(super) fn check_and_report(plan: &Plan, simulated_ns: u64, world: &World) ->
             "{next:?} did not happen, which is the next of the {} events that the scenario expects",
             plan.expect.len()
         );
-        violations.push(Violation { check: "situation", what, at_ns: None });
+        violations.push(Violation { check: checks::SITUATION, what, at_ns: None });
     }
     conclude(plan, simulated_ns, world, violations)
 }

@@ -1,9 +1,9 @@
 //! Takes one cluster and its clients through the phases of a run. A run with a mirror has two sites: the source is site
 //! 0, and the other is the destination.
 
+use super::POLL_EVERY;
 use super::final_checks::{check_bit_rot, check_gossip, check_lone_write, inspect_node, wait_for_free_space};
 use super::replicas::copy_replicas;
-use super::{POLL_EVERY, has_two_versions};
 use crate::client::last_writes;
 use crate::client::{Caller, READER, RECOVERY_TIMEOUT, local, reader, upgrader};
 use crate::links::configure;
@@ -33,8 +33,6 @@ impl Site {
         let time = TimeHandle::current();
         let began = (time.now_time() - time.elapsed()).duration_since(UNIX_EPOCH).expect("a world after 1970");
         world.lock().history.began_ms = began.as_millis() as i64;
-        // Nodes of version 0.1 do not report the time of their clocks.
-        world.lock().history.clocks_mislead = has_two_versions(plan) && !plan.to_next_version;
 
         let mut supervisor = Supervisor::new(plan, world);
         let clients = Clients::start(plan, world);

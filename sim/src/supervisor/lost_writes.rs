@@ -113,9 +113,8 @@ impl Supervisor {
         let Machine { disk, number, .. } = &self.nodes[fault.node_index].machine;
         let observation = self.world.agent(*number)?.node().monitor().observe();
         let matched = leading.matched.get(&observation.node_id).copied()?;
-        let has_old_release = self.world.lock().has_old_release();
         let is_acknowledged = if fault.what.is_some() { matched >= observation.last } else { matched > fault.last };
-        if leader == *number || !is_acknowledged || has_old_release || !only_the_log_grew(disk, &fault.files) {
+        if leader == *number || !is_acknowledged || !only_the_log_grew(disk, &fault.files) {
             return None;
         }
 

@@ -93,11 +93,8 @@ impl Supervisor {
         let removed_at_ns = departure.removed_at_ns;
         let knows = self.world.reports_removal(number);
         match removed_at_ns {
-            // A node of version 0.1 does not tell the others that they were removed, and is not told.
-            Some(_) if knows || self.world.lock().has_old_release() => {
-                if knows {
-                    self.world.count("knew_that_it_was_out");
-                }
+            Some(_) if knows => {
+                self.world.count("knew_that_it_was_out");
                 self.replace_disk(node_index);
                 self.schedule_after_ms(POLL_DEPARTURE_MS, Action::Restart { node_index });
             }

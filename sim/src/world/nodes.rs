@@ -18,11 +18,6 @@ impl WorldState {
         }
     }
 
-    /// Whether any node runs version 0.1, whose messages lack some fields.
-    pub fn has_old_release(&self) -> bool {
-        !self.older_nodes.is_empty() && !self.to_next_version
-    }
-
     /// The newest feature level that the node supports.
     pub fn level_of(&self, number: u32) -> FeatureLevel {
         match (self.older_nodes.contains(&number), self.to_next_version) {

@@ -25,12 +25,11 @@ impl World {
     pub fn record_readiness(&self, number: u32, why_not: Option<NotReadyReason>, heartbeat_ms: u64) {
         let mut state = self.lock();
         let ready = why_not.is_none();
-        let has_all_fields = !state.has_old_release();
         let was_ready = state.reported_readiness.insert(number, why_not) == Some(None);
         if ready && !was_ready {
             state.ready_ns.insert(number, now_ns());
         }
-        let checked = state.readiness.check_report(now_ns(), number, ready, heartbeat_ms, has_all_fields);
+        let checked = state.readiness.check_report(now_ns(), number, ready, heartbeat_ms);
         for _ in 0..state.readiness.take_noticed_count() {
             state.count("noticed_no_majority");
         }

@@ -1,7 +1,7 @@
 //! Reads and writes `sim/bugs/MATRIX.md`, which has one row for each planted bug. A row stays until the bug is measured
 //! again.
 
-use super::Bug;
+use super::patch::Bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -59,6 +59,7 @@ impl BugMeasurement {
 }
 
 const NOT_MEASURED: &str = "not measured | | | | ";
+const RARE: &str = "not measured: rare | | | | ";
 
 /// By the name of the bug: the cells after the first two.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -95,7 +96,7 @@ impl BugMatrix {
     pub fn to_markdown(&self, bugs: &[Bug]) -> String {
         let measured = bugs.iter().filter(|bug| self.0.contains_key(&bug.name)).count();
         let rows = bugs.iter().map(|bug| {
-            let cells = self.0.get(&bug.name).map_or(NOT_MEASURED, String::as_str);
+            let cells = self.0.get(&bug.name).map_or(if bug.is_rare { RARE } else { NOT_MEASURED }, String::as_str);
             format!("| `{}` | {} | {cells} |\n", bug.name, bug.breaks.replace('|', "/"))
         });
         format!("{HEAD}\n{measured} of {} are measured.\n\n{TABLE}{}", bugs.len(), rows.collect::<String>())
@@ -106,7 +107,10 @@ const HEAD: &str = "\
 # How soon a planted bug is caught
 
 `cargo sim bugs` writes this file. It builds a copy of the source tree with the patches, and runs ranges of seeds for
-each bug until one fails.
+each bug until one fails. That seed counts only if it passes without the bug.
+
+A *rare* bug is the reverted fix of a real one, for which a sweep may need thousands of seeds. `cargo sim scenarios`
+shows that a scenario catches it.
 
 - *seeds to catch*: the median over the ranges.
 - *in each range*: the number of seeds until one failed; `-` if none did.
@@ -142,13 +146,7 @@ mod tests {
 
     #[test]
     fn measured_rows_stay_rows_without_a_patch_go_and_new_bugs_are_not_measured() {
-        let bug = |name: &str| Bug {
-            name: name.to_owned(),
-            patch: "x".into(),
-            breaks: "a | b".to_owned(),
-            nodes: None,
-            mirror: false,
-        };
+        let bug = |name: &str| Bug { name: name.to_owned(), breaks: "a | b".to_owned(), ..Bug::default() };
         let mut matrix = BugMatrix::default();
         matrix.put(row("one", &[Some(3), None, Some(1)]));
         matrix.put(row("gone", &[Some(3)]));

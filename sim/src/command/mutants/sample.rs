@@ -1,4 +1,4 @@
-//! The file of a sample: its mutants, what the simulation did with each, and a person's verdict on the survivors.
+//! The file of a sample: its mutants, what the simulation did with each, and the verdicts on the survivors.
 
 use crate::command::bugs::tree::read;
 use crate::command::write;

@@ -265,5 +265,5 @@
   at("to-violation").hidden = !violation;
   at("violations").textContent = data.violations.map(({ check, what, at_ns, is_moment_known }) =>
     `${check}: ${what}${is_moment_known ? ` (at ${seconds(at_ns)} s)` : ""}`).join("\n");
-  toViolation();
+  if (data.subject) follow(data.subject); else toViolation();
 })();

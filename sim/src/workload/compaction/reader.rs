@@ -64,15 +64,17 @@ impl TableBuilder {
             }
 
             let connection = self.caller.client().clone();
-            let called_ns = now_ns();
+            let protocol = if self.context.rng.random_ratio(1, 3) { ReadProtocol::Kafka } else { ReadProtocol::Grpc };
+            let call = protocol.call_now();
             let called_ms = self.counted_ms();
-            let Ok(Some(read)) = clock::timeout(RESPONSE_TIMEOUT, self.read(connection, unread.start)).await else {
+            let Ok(Some(read)) = clock::timeout(RESPONSE_TIMEOUT, self.read(connection, call, unread.start)).await
+            else {
                 self.caller.fail_over();
                 self.context.back_off().await;
                 continue;
             };
 
-            self.check(unread.start, &read, called_ns);
+            self.check(unread.start, &read, call);
             began_ms = began_ms.min(called_ms).min(self.counted_ms());
             for record in &read.records {
                 table.apply(record);
@@ -95,7 +97,7 @@ impl TableBuilder {
     }
 
     /// `None` if the node gave no usable response.
-    async fn read(&mut self, client: Client, offset: u64) -> Option<ReadPage> {
+    async fn read(&mut self, client: Client, call: ReadCall, offset: u64) -> Option<ReadPage> {
         let rng = &mut self.context.rng;
         let start = Start::Offset(offset);
         let fetch = if self.pause_ms_mean == 0 {
@@ -103,11 +105,12 @@ impl TableBuilder {
         } else {
             requests::draw_fetch(start, Duration::ZERO, rng)
         };
-        let called_ns = now_ns();
-        let result = match rng.random_range(0..6) {
-            0 | 1 => return self.kafka.fetch(&self.context, self.caller.node(), offset, fetch.bytes_max).await,
-            2 => client.consume(offset).await.map(|record| ReadPage::of(vec![record])),
-            3 => self.stream(&client, offset, fetch.records_max).await.map(ReadPage::of),
+        if let ReadProtocol::Kafka = call.protocol {
+            return self.kafka.fetch(&self.context, self.caller.node(), offset, fetch.bytes_max).await;
+        }
+        let result = match rng.random_range(0..4) {
+            0 => client.consume(offset).await.map(|record| ReadPage::of(vec![record])),
+            1 => self.stream(&client, offset, fetch.records_max).await.map(ReadPage::of),
             _ => client
                 .fetch_page(fetch)
                 .await
@@ -124,7 +127,7 @@ impl TableBuilder {
                 fetcher::check_trimmed(world, client, place, &error);
                 fetcher::check_failed_read(
                     world,
-                    called_ns,
+                    call.called_ns,
                     fetcher::describe_failed_read(client, place, offset, &error),
                     &error,
                 );
@@ -148,20 +151,22 @@ impl TableBuilder {
         Ok(records)
     }
 
-    fn check(&self, offset: u64, read: &ReadPage, called_ns: u64) {
+    fn check(&self, offset: u64, read: &ReadPage, call: ReadCall) {
         let ClientContext { client, place, ref world, .. } = self.context;
         let node = self.caller.node();
         let offsets = offset..read.next_offset;
         let count = read.records.len() as u64;
-        world
-            .event(format!("consumer {client} reads offsets {offsets:?} of {place}: {count} records from node {node}"));
+        world.event(format!(
+            "consumer {client} reads offsets {offsets:?} of {place} {call}: {count} records from node {node}"
+        ));
         if offset + count < read.next_offset {
             world.count("gap_read");
         }
 
         let checked = {
             let model = &world.lock().model;
-            let was_applied = |it: Removal| model.applied_ns(node, it.index).is_some_and(|at_ns| at_ns < called_ns);
+            let was_applied =
+                |it: Removal| model.applied_ns(node, it.index).is_some_and(|at_ns| at_ns < call.called_ns);
             model.partition(place).expect("it has existed").check_read(offsets, &read.records, was_applied)
         };
         world.check(

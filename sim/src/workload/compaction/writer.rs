@@ -7,9 +7,13 @@ const KEYS_IN_USE: u32 = 6;
 pub async fn produce(mut context: ClientContext, compaction: Compaction) {
     let mut caller = context.caller();
     let mut oldest_key = 0;
+    // The first write may reach a node that does not know the topic yet, so it is often one that the topic refuses.
+    let mut keyless_chance = 0.5;
     while !context.is_over() {
         clock::sleep(draw_pause(compaction.pause_ms_mean, &mut context.rng)).await;
-        let records = draw_batch(&mut context, &mut oldest_key);
+        let is_keyless = context.rng.random_bool(keyless_chance);
+        let records = if is_keyless { vec![Record::default()] } else { draw_batch(&mut context, &mut oldest_key) };
+        keyless_chance = 0.02;
 
         // A new client has another codec.
         let client = if context.rng.random_bool(0.2) { caller.fresh_client() } else { caller.client().clone() };
@@ -25,10 +29,6 @@ pub async fn produce(mut context: ClientContext, compaction: Compaction) {
 
 fn draw_batch(context: &mut ClientContext, oldest_key: &mut u32) -> Vec<Record> {
     let rng = &mut context.rng;
-    if rng.random_bool(0.02) {
-        return vec![Record::default()];
-    }
-
     let mut records = Vec::new();
     if rng.random_bool(0.15) {
         records.push(draw_record(*oldest_key, 0.75, rng));

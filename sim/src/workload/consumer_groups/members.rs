@@ -116,6 +116,7 @@ impl MemberSession<'_> {
         let group = self.group;
         madsim::time::sleep(draw_pause(5, rng)).await;
         self.process();
+        let call = ReadProtocol::Grpc.call_now();
         let Ok(polled) = clock::timeout(5 * POLL_EVERY, self.consumer.poll(rng.random_range(1..200))).await else {
             return;
         };
@@ -155,7 +156,7 @@ impl MemberSession<'_> {
             self.consumer.put_back(record);
         }
         self.polled = Some((place, offset + taken as u64));
-        fetcher::record_read(world, *client, place, records);
+        fetcher::record_read(world, *client, place, call, records);
     }
 
     fn note_assignment(&mut self) {

@@ -135,7 +135,7 @@ impl Consumer {
             match fetched.error {
                 ErrorCode::NONE => {
                     let FetchedPartition { preferred_read_replica, high_watermark, .. } = fetched;
-                    self.take(nth, fetched, has_records);
+                    self.take(nth, called_ns, fetched, has_records);
                     self.check_sent_back(nth, called_ns, preferred_read_replica, high_watermark.cast_unsigned());
                 }
                 ErrorCode::OFFSET_OUT_OF_RANGE => self.reset(nth).await?,
@@ -222,7 +222,7 @@ impl Consumer {
         }
     }
 
-    fn take(&mut self, nth: usize, fetched: FetchedPartition, has_records: bool) {
+    fn take(&mut self, nth: usize, called_ns: u64, fetched: FetchedPartition, has_records: bool) {
         let FetchPosition { place, next, passed_over, .. } = self.positions[nth];
         let world = &self.context.world;
         let range = fetched.log_start_offset.cast_unsigned()..fetched.high_watermark.cast_unsigned();
@@ -249,7 +249,7 @@ impl Consumer {
                 format!("offset {next} of {place} exists, and {passed_over} responses in a row had {others}"),
             );
         }
-        fetcher::record_read(world, self.context.client, place, records);
+        fetcher::record_read(world, self.context.client, place, ReadProtocol::Kafka.call_at(called_ns), records);
         self.positions[nth].next = end;
         self.positions[nth].passed_over = if is_passed_over { passed_over + 1 } else { 0 };
     }

@@ -44,6 +44,7 @@ pub async fn tail(mut context: ClientContext) {
 impl PartitionReader {
     async fn fetch_next(&mut self) -> Option<()> {
         let max_wait_ms = [0, 100, 3_000][self.context.rng.random_range(0..3)];
+        let call = ReadProtocol::Kafka.call_now();
         let Ok(records) = self.fetch(self.next, max_wait_ms).await? else {
             // The partition was trimmed.
             self.next = self.start().await?;
@@ -56,6 +57,7 @@ impl PartitionReader {
                 &self.context.world,
                 self.context.client,
                 self.context.place,
+                call,
                 record,
             );
             self.context.world.count("kafka_record_fetched");
@@ -66,8 +68,9 @@ impl PartitionReader {
     /// The node may not have applied the last acknowledged records yet.
     async fn fetch_at_the_end(&mut self) -> Option<()> {
         let end = self.context.world.lock().history[self.context.place].acked_next_offset();
+        let call = ReadProtocol::Kafka.call_now();
         let records = self.fetch(end, 0).await?.unwrap_or_default();
-        fetcher::record_read(&self.context.world, self.context.client, self.context.place, records);
+        fetcher::record_read(&self.context.world, self.context.client, self.context.place, call, records);
         Some(())
     }
 

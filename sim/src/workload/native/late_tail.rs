@@ -22,6 +22,7 @@ pub async fn open_tails(context: ClientContext) {
         };
         let before = StateBeforeTail::now(&world, place);
         let acked = before.acked;
+        let call = ReadProtocol::Grpc.call_now();
         let read = async {
             let mut records = caller.fresh_client().consume_stream(start).await.ok()?;
             let end = world.applied_end(place);
@@ -45,7 +46,7 @@ pub async fn open_tails(context: ClientContext) {
         if read.len() as u64 > FAR_BEHIND {
             world.count("tail_far_behind");
         }
-        last_time_ms = fetcher::record_read(&world, number, place, read).last().copied().unwrap_or_default();
+        last_time_ms = fetcher::record_read(&world, number, place, call, read).last().copied().unwrap_or_default();
     }
 }
 

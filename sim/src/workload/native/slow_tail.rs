@@ -54,6 +54,7 @@ async fn read(context: &mut ClientContext, from: u64, count: u64) -> u64 {
     let max_records = [0, 1, 4_096][rng.random_range(0..3)];
     let mut read = Vec::new();
     let mut next = from;
+    let call = ReadProtocol::Grpc.call_now();
     let reading = async {
         let mut log = LogClient::new(seedlog_runtime::rpc::channel(&address(plan.site, node)).expect("an address"));
         let topic = place.topic.to_owned();
@@ -78,6 +79,6 @@ async fn read(context: &mut ClientContext, from: u64, count: u64) -> u64 {
     if let Some(first) = read.first().filter(|first| first.offset != from) {
         world.fail("in order", format!("client {client} resumed at offset {from}, and got {}", first.offset));
     }
-    fetcher::record_read(world, *client, *place, read);
+    fetcher::record_read(world, *client, *place, call, read);
     next
 }

@@ -80,11 +80,6 @@ impl Searcher {
 
     async fn read_from_a_time(&mut self, place: TopicPartition) {
         let before = TopicBeforeRequest::now(&self.world, place);
-        // The batches of version 0.1 do not say that they show their append time.
-        if before.shows_append_time && self.world.lock().has_old_release() {
-            return;
-        }
-
         let example = self.draw_record(&before);
         let place = place.with(example.partition);
         let time_ms = self.draw_time_near(&example);

@@ -43,5 +43,11 @@ async fn fetch_start(context: &ClientContext, session: &mut KafkaSession, id: Uu
         ErrorCode::NONE | ErrorCode::OFFSET_OUT_OF_RANGE if is_confirmed => note(true),
         _ => {}
     }
-    fetcher::record_read(world, client, place, fetched_records(context, fetched, 0));
+    fetcher::record_read(
+        world,
+        client,
+        place,
+        ReadProtocol::Kafka.call_at(called_ns),
+        fetched_records(context, fetched, 0),
+    );
 }

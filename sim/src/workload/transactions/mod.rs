@@ -23,7 +23,7 @@ use crate::model::{self, Mismatch};
 use crate::workload::compaction::view;
 use futures_util::future::join;
 use producer::{TransactionFailure, TransactionalProducer};
-use reader::{OutputReader, Protocol};
+use reader::OutputReader;
 use seedlog_state::transactions::TransactionEnding;
 
 // The numbers of the clients. Each process of a member has its own.
@@ -195,7 +195,7 @@ async fn finish(plan: Plan, world: World) {
 
     let mut reads = Vec::new();
     for node in 1..=plan.nodes {
-        let protocols = if node % 2 == 1 { Protocol::ALL } else { [Protocol::Grpc, Protocol::Kafka] };
+        let protocols = if node % 2 == 1 { ReadProtocol::ALL } else { [ReadProtocol::Grpc, ReadProtocol::Kafka] };
         for (place, protocol) in outputs.into_iter().zip(protocols) {
             reads.push(OutputReader::at(context(READER + node, place), node).read_to_the_end(protocol));
         }
@@ -222,7 +222,7 @@ async fn wake_readers(
     let offset = view(world, *place, model::Partition::stable_end);
     let wait =
         |protocol| OutputReader::new(ClientContext::new(READERS, *place, plan, world)).expect_waking(protocol, offset);
-    let waiting = join_all(Protocol::ALL.map(wait));
+    let waiting = join_all(ReadProtocol::ALL.map(wait));
     let ended = async {
         clock::sleep(Duration::from_millis(300)).await;
         producer.end(&transaction, ending).await

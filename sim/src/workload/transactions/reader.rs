@@ -10,16 +10,6 @@ const LONG_WAIT: Duration = Duration::from_millis(3_500);
 /// A waiting reader must get its response within this time after its node has applied the end of the transaction.
 const WOKEN_WITHIN_NS: u64 = 2_000_000_000;
 
-#[derive(Debug, Clone, Copy)]
-pub enum Protocol {
-    Kafka,
-    Grpc,
-}
-
-impl Protocol {
-    pub const ALL: [Protocol; 2] = [Protocol::Kafka, Protocol::Grpc];
-}
-
 pub struct OutputReader {
     context: ClientContext,
     session: KafkaSession,
@@ -53,7 +43,7 @@ impl OutputReader {
             if rng.random_bool(0.1) {
                 offset = rng.random_range(0..=offset);
             }
-            let protocol = Protocol::ALL[rng.random_range(0..2usize)];
+            let protocol = ReadProtocol::ALL[rng.random_range(0..2usize)];
             let bytes_max = requests::draw_bytes_max(rng);
             if rng.random_bool(0.2) {
                 self.read_uncommitted(offset).await;
@@ -64,7 +54,7 @@ impl OutputReader {
         }
     }
 
-    pub async fn read_to_the_end(mut self, protocol: Protocol) {
+    pub async fn read_to_the_end(mut self, protocol: ReadProtocol) {
         let mut unread = view(&self.context.world, self.context.place, |it| it.start()..it.end());
         while !unread.is_empty() && !self.context.world.has_failed() {
             match self.read(protocol, unread.start, 1 << 20, Duration::from_millis(500)).await {
@@ -75,7 +65,7 @@ impl OutputReader {
     }
 
     /// Waits at the first record of a transaction that is about to end.
-    pub async fn expect_waking(mut self, protocol: Protocol, offset: u64) {
+    pub async fn expect_waking(mut self, protocol: ReadProtocol, offset: u64) {
         let called_ns = now_ns();
         let Some(_) = self.read(protocol, offset, 1 << 20, LONG_WAIT).await else { return };
 
@@ -97,7 +87,7 @@ impl OutputReader {
     }
 
     /// Makes one request, and checks its response. Returns the next offset, or `None` without a usable response.
-    async fn read(&mut self, protocol: Protocol, offset: u64, bytes_max: u32, wait: Duration) -> Option<u64> {
+    async fn read(&mut self, protocol: ReadProtocol, offset: u64, bytes_max: u32, wait: Duration) -> Option<u64> {
         let ClientContext { client, place, .. } = self.context;
         let world = self.context.world.clone();
         let node = self.session.caller.node();
@@ -106,8 +96,8 @@ impl OutputReader {
 
         let called_ns = now_ns();
         let read = match protocol {
-            Protocol::Kafka => self.fetch(offset, bytes_max, wait).await,
-            Protocol::Grpc => self.consume(offset, bytes_max, wait).await,
+            ReadProtocol::Kafka => self.fetch(offset, bytes_max, wait).await,
+            ReadProtocol::Grpc => self.consume(offset, bytes_max, wait).await,
         };
         let Some(ReadPage { records, next_offset }) = read else {
             self.session.switch_node();
@@ -116,8 +106,10 @@ impl OutputReader {
 
         let offsets = offset..next_offset;
         let count = records.len();
-        world
-            .event(format!("consumer {client} reads offsets {offsets:?} of {place}: {count} records from node {node}"));
+        let call = protocol.call_at(called_ns);
+        world.event(format!(
+            "consumer {client} reads offsets {offsets:?} of {place} {call}: {count} records from node {node}"
+        ));
         let checked = {
             let model = &world.lock().model;
             let was_applied = |it: Removal| model.applied_ns(node, it.index).is_some_and(|at_ns| at_ns < called_ns);

@@ -14,8 +14,7 @@ pub(super) struct UserSession<'a> {
 impl LoginClient {
     /// Whether the node had to know at `at_ns` that it reaches no majority, and still reaches none.
     fn is_cut_off_since(&self, at_ns: u64) -> bool {
-        let inner = self.world.lock();
-        inner.readiness.known_cut_off_since_ns(at_ns, self.node, self.heartbeat_ms, !inner.has_old_release()).is_some()
+        self.world.lock().readiness.known_cut_off_since_ns(at_ns, self.node, self.heartbeat_ms).is_some()
     }
 }
 
@@ -109,15 +108,9 @@ impl UserSession<'_> {
         });
     }
 
-    /// Whether the node has had a key for this login, and has applied the removal of each such key.
     pub fn is_revoked(&self) -> bool {
         let LoginClient { node, world, .. } = self.visitor;
         let now = self.visitor.state_of_the_node();
-        let inner = world.lock();
-        let mut states = inner.model.access_states_since(*node, self.began_ns);
-        // A restart may take the node back to a state before the key was set, which revokes nothing.
-        states.retain(|state| state.index <= now.index);
-        let keys: Vec<_> = states.iter().filter_map(|state| state.key_of(&self.login)).collect();
-        !keys.is_empty() && keys.iter().all(|key| !now.keys.contains(key))
+        now.has_revoked(&self.login, &world.lock().model.access_states_since(*node, self.began_ns))
     }
 }
