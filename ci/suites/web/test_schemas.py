@@ -99,7 +99,7 @@ def test_the_cli_decodes_only_if_it_is_asked_to_and_reports_failures(cluster):
 
     searched = cluster.try_seedlog("consume", "orders", "--where", "customer.id = 42")
     assert len(searched.stdout.splitlines()) == 6 * ORDERS // 100
-    assert b"could not decode 1 record (cannot get schema 9999" in searched.stderr
+    assert b"could not decode 1 record (first: offset 2000 of partition 0: cannot get schema 9999" in searched.stderr
 
     last = cluster.try_seedlog("consume", "orders", "-p0", "--from=-1", "--decode")
     assert (last.returncode, last.stdout) == (0, UNKNOWN_SCHEMA + b"\n")
