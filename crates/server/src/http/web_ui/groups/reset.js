@@ -124,12 +124,12 @@ function openWithPreview(resource, { title, action, form, fieldsView }) {
   });
 }
 
-/** The group's own topics come first. A group can also get its first offsets in any other. */
+/** A group without a topic can get its first offsets in any. */
 function resetFields(form, ownTopics, allTopics) {
-  const names = new Set([...ownTopics, ...allTopics.map((topic) => topic.name)]);
+  const names = ownTopics.length > 0 ? ownTopics : allTopics.map((topic) => topic.name);
   const topicOptions = {
     "": ownTopics.length > 0 ? "All topics of the group" : "Choose…",
-    ...Object.fromEntries([...names].map((name) => [name, name])),
+    ...Object.fromEntries(names.map((name) => [name, name])),
   };
   const partitionCount = allTopics.find((topic) => topic.name === form.topic)?.partitions.length ?? 0;
   return h(
