@@ -3,8 +3,8 @@
 //! - *acked survives*: a record goes only if it is overwritten, is an expired tombstone, or exceeds a limit.
 //! - *table*: no removed record comes back, and a tombstone outlives its values by `delete.retention.ms`. A consumer
 //!   that is faster than this has the last value of each key.
-//! - *small*: no key occurs twice before the clean end, the nodes count the remaining bytes exactly, and passes continue
-//!   after heal.
+//! - *small*: no key occurs twice before the clean end, the nodes count the remaining bytes exactly, and passes
+//!   continue after heal.
 
 use super::{Mismatch, ModelRecord, Partition, Removal};
 use prost::bytes::Bytes;

@@ -60,7 +60,7 @@ pub struct Plan {
     /// is a counted state, optionally followed by `on node 3`, or part of an event's text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expect: Vec<String>,
-    /// The planted bug that a scenario guards against. A run ignores it; `cargo sim scenarios` demands a failure with it.
+    /// The planted bug that a scenario guards against. `cargo sim scenarios` demands a failure with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "differences")]

@@ -29,7 +29,7 @@ pub struct BugPrograms {
 }
 
 impl BugPrograms {
-    /// Makes the shared build if more than one bug is wanted. It has all bugs, so that it serves the next selection, too.
+    /// Makes the shared build if more than one bug is wanted. It has all bugs, and so serves later selections.
     pub fn prepare(root: &Path, bugs: &[Bug], wanted_count: usize, args: &BuildArgs) -> Result<BugPrograms, String> {
         let mut programs = BugPrograms {
             tree: SourceTree::new(root, &root.join("target/bugs"))?,

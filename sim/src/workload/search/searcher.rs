@@ -25,7 +25,6 @@ struct TopicBeforeRequest {
     place: TopicPartition,
     called_ns: u64,
     stable_ends: Vec<u64>,
-    shows_append_time: bool,
 }
 
 pub async fn work(client: u32, plan: Plan, world: World) {
@@ -211,8 +210,7 @@ impl TopicBeforeRequest {
     fn now(world: &World, place: TopicPartition) -> TopicBeforeRequest {
         let model = &mut world.lock().model;
         let stable_ends = partitions(model, place).map(Partition::stable_end).collect();
-        let shows_append_time = model.topic(place.topic).now().as_ref().is_some_and(Topic::shows_append_time);
-        TopicBeforeRequest { place, called_ns: now_ns(), stable_ends, shows_append_time }
+        TopicBeforeRequest { place, called_ns: now_ns(), stable_ends }
     }
 
     /// The topic may have more partitions by now.
