@@ -23,7 +23,7 @@ def test_the_quick_start(tmp_path):
         return run("bash", "-ec", f"{connect.code.splitlines()[0]}\n{code}", env=environment)
 
     banner = tmp_path / "banner"
-    with banner.open("w") as output, subprocess.Popen(start.code.split(), env=environment, stdout=output) as dev:
+    with banner.open("w") as output, subprocess.Popen(start.code.split(), env=environment, stderr=output) as dev:
         try:
             until("the cluster is ready", lambda: "SEEDLOG_ADDR" in banner.read_text())
             assert "The cluster is healthy" in shell(connect.code)
@@ -31,7 +31,7 @@ def test_the_quick_start(tmp_path):
             assert re.search(r"created\npaid\n.*lag +1 record.*shipped\n", shell(group.code), re.DOTALL)
             assert "created\npaid\nshipped\n" in shell(kcat.code)
 
-            leader_pid = re.search(r"node-1 .*?process (\d+)", banner.read_text())[1]
+            leader_pid = re.search(r"process (\d+), leader", banner.read_text())[1]
             assert "created\npaid\nshipped\ndelivered\n" in shell(kill.code.replace("PID", leader_pid))
         finally:
             dev.send_signal(signal.SIGINT)
