@@ -61,7 +61,7 @@ impl Reader {
         Reader { partition: self.partition.with_isolation(isolation), ..self }
     }
 
-    /// Checks the caller's permission, reads the batches from the offset `from` on, and adds their memory to `charge`.
+    /// Reads the batches from the offset `from` on, checks the caller's permission, and adds their memory to `charge`.
     /// `memory_of` says how much memory the protocol needs for a batch of a given length.
     ///
     /// # Errors
@@ -73,9 +73,9 @@ impl Reader {
         charge: &mut Charge,
         memory_of: impl Fn(usize) -> usize,
     ) -> Result<PartitionRead, ApiError> {
-        self.check_permission()?;
-
         let read = self.partition.read(from, limits.records_max, limits.bytes_max).await;
+        // A read at the end waits for the leader, and can find records that were appended after a revocation.
+        self.check_permission()?;
         let read = read.map_err(|error| self.api_error(error))?;
 
         // There must be no await between the read and the charge, or other reads could start while this memory is not
