@@ -147,9 +147,10 @@ impl NodeConfig {
             heartbeat_min_interval: Some(heartbeat_ms),
             election_timeout_min: ELECTION_HEARTBEATS.start * heartbeat_ms,
             election_timeout_max: ELECTION_HEARTBEATS.end * heartbeat_ms,
-            // If a leader hears no majority although its followers hear it, it steps down so that they can elect
-            // another leader.
-            quorum_loss_probe_interval: Some(2 * ELECTION_HEARTBEATS.end * heartbeat_ms),
+            // A leader that hears no majority stays silent for this long, so that followers that still hear it can
+            // elect another. They wait for its lease and their election timeout, and its last request may be a backoff
+            // late.
+            quorum_loss_probe_interval: Some(3 * ELECTION_HEARTBEATS.end * heartbeat_ms),
             // The log store limits each read by bytes.
             max_payload_entries: 4096,
             backoff: Some(format!("{heartbeat_ms}ms ...{}ms", 8 * heartbeat_ms)),
