@@ -20,9 +20,9 @@ const LEADERLESS_NS_MAX: u64 = 10_000_000_000;
 const LEADERLESS_HEARTBEATS_MAX: u64 = 40;
 /// A leader that lacks a majority for this many heartbeats may lose its lease of eight, since replication backs off.
 const LEASE_AT_RISK_HEARTBEATS: u64 = 4;
-/// A leader without a lease stays silent for 16 heartbeats, so that the others elect a successor, even if its links work
+/// A leader without a lease stays silent for 24 heartbeats, so that the others elect a successor, even if its links work
 /// again. A late response can postpone that silence by one more lease.
-const STEP_DOWN_HEARTBEATS_MAX: u64 = 24;
+const STEP_DOWN_HEARTBEATS_MAX: u64 = 32;
 
 #[derive(Debug)]
 pub struct AvailabilityCheck {
@@ -326,7 +326,7 @@ mod tests {
     #[test]
     fn a_leader_that_has_lost_its_majority_may_be_replaced_although_its_links_work_again() {
         let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
-        for (settled_ms, may_be_replaced) in [(3_100, true), (3_700, false)] {
+        for (settled_ms, may_be_replaced) in [(3_100, true), (4_900, false)] {
             let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
             let mut health = cut_off(healthy());
             health.set_link_intact(1, 2, false, 0);

@@ -45,7 +45,7 @@ type Check = fn(&History) -> Result<(), Violation>;
 /// The check that a scenario still has the events that it expects.
 pub const SITUATION: &str = "situation";
 
-pub const ALL: [(&str, Check); 36] = [
+pub const ALL: [(&str, Check); 37] = [
     ("topics", checked_elsewhere),
     ("access", checked_elsewhere),
     ("acked survives", acked_survives::check),
@@ -74,6 +74,7 @@ pub const ALL: [(&str, Check); 36] = [
     ("search", checked_elsewhere),
     ("groups", checked_elsewhere),
     ("limits", checked_elsewhere),
+    ("departure", checked_elsewhere),
     ("same state", checked_elsewhere),
     ("invariants", checked_elsewhere),
     ("status", checked_elsewhere),

@@ -1,11 +1,12 @@
 //! At the end of a run, an operator inspects a healthy node as `status`, `doctor`, `node scrub`, `topic list` and
 //! `group describe` do. What the node reports must be true.
 
+use super::kafka::{ByTopic, KafkaSession};
 use super::*;
 use seedlog_api::v1::{Certainty as Likelihood, Group, Role, Server};
-use seedlog_client::kafka::messages::EARLIEST;
-use seedlog_raft::NotReadyReason;
-use std::collections::BTreeMap;
+use seedlog_client::kafka::messages::{DescribeQuorumRequest, EARLIEST, QuorumQuery};
+use seedlog_raft::{NotReadyReason, broker_id};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 /// The findings that earlier faults and tiny limits can leave behind.
@@ -29,6 +30,7 @@ pub async fn inspect(plan: Plan, world: World, node: u32) {
         inspector.check_topics().await?;
         inspector.check_groups().await?;
         inspector.check_status(&plan).await?;
+        inspector.check_quorum(&plan).await;
         inspector.check_diagnosis().await
     };
     match inspected.await {
@@ -143,6 +145,20 @@ impl Inspector {
         self.expect("the kept records", kept_records, before.kept);
         self.expect("the appended records", appended_records, before.appended);
         Ok(())
+    }
+
+    /// As `kafka-metadata-quorum.sh describe`.
+    async fn check_quorum(&self, plan: &Plan) -> Option<()> {
+        let mut session = KafkaSession::new(&ClientContext::new(READER, TopicPartition::DEFAULT, plan, &self.world));
+        session.caller.move_to(self.node);
+        let topics = vec![ByTopic { name: "__cluster_metadata".to_owned(), partitions: vec![QuorumQuery::default()] }];
+        let quorum = session.call(DescribeQuorumRequest { topics }).await?.topics.pop()?.partitions.pop()?;
+
+        let id_of = |number| self.world.id_of(number).map(broker_id);
+        self.expect("the leader", Some(quorum.leader_id), id_of(self.world.leader()?.0));
+        let voters: BTreeSet<i32> = quorum.voters.iter().map(|voter| voter.id).collect();
+        self.expect("the voters", voters, (1..=plan.nodes).filter_map(id_of).collect());
+        Some(())
     }
 
     async fn check_diagnosis(&self) -> Result<(), Error> {

@@ -1,13 +1,15 @@
 //! Creates and deletes the topics of the plan, and restarts their clients when a deleted topic is created again.
 
 use super::*;
-use seedlog_client::{DEFAULT_TOPIC, Topic};
+use seedlog_client::{DEFAULT_TOPIC, Start, Topic};
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 
 const POLL_EVERY: Duration = Duration::from_millis(20);
 /// All clients of a topic wait for its creation, so the administrator soon asks another node.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A healthy node ends the tails of a topic within this time after its deletion.
+const TAIL_ENDS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Creates the topic. If the plan says so, deletes it and creates it again until the clients stop.
 pub async fn manage_topic(plan: Plan, world: World, name: &'static str, partitions: u32) {
@@ -68,6 +70,7 @@ async fn delete(caller: &mut Caller, world: &World, place: TopicPartition) {
     let TopicPartition { topic, topic_id, .. } = place;
     // Reads the records now, because they will be gone at the end of the run.
     let client = caller.client().clone();
+    drop(seedlog_runtime::spawn(expect_end_of_tail(world.clone(), client.clone(), caller.node(), place)));
     let places = world.lock().history.partitions_of(topic_id);
     let read =
         |place| reader::read_range(bind_to_partition(client.clone(), place), world.clone(), ADMIN, place, 0..u64::MAX);
@@ -87,6 +90,25 @@ async fn delete(caller: &mut Caller, world: &World, place: TopicPartition) {
     world.lock().history.topics.entry(topic_id).and_modify(|known| known.deleted_ns = Some(now_ns()));
     world.event(format!("topic {topic}#{topic_id} is deleted"));
     world.count("topic_deleted");
+}
+
+/// Waits at `node` for a record that never comes. The deletion of the topic must end this wait.
+async fn expect_end_of_tail(world: World, client: Client, node: u32, place: TopicPartition) {
+    let opened_ns = now_ns();
+    let Ok(mut records) = bind_to_partition(client, place).consume_stream(Start::Offset(1 << 40)).await else { return };
+    let overdue = async {
+        while world.lock().history.deleted_ns(place.topic_id).is_none() {
+            madsim::time::sleep(POLL_EVERY).await;
+        }
+        madsim::time::sleep(TAIL_ENDS_WITHIN).await;
+    };
+    seedlog_runtime::select! {
+        _ = records.next() => {}
+        () = overdue => if world.is_prompt_since(node, opened_ns) {
+            let what = format!("node {node} keeps a tail of {place}, {TAIL_ENDS_WITHIN:?} after its deletion");
+            world.fail("topics", what);
+        },
+    }
 }
 
 /// Assigns a client to a partition, given by topic name and number. The topic need not exist yet.

@@ -3,8 +3,10 @@
 
 mod busy_table;
 mod full_disk;
+mod lost_nodes;
 mod migration;
 mod mirror_gap;
+mod narrow_races;
 mod paused_node;
 mod restore;
 mod slow_nodes;
@@ -74,7 +76,11 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
     // As in production, one message holds only a small part of a segment.
     plan.network.message_bytes_max = 64 << 10;
     match incident.kind {
-        IncidentKind::PausedNode => {}
+        IncidentKind::PausedNode | IncidentKind::FullBacklog | IncidentKind::StopWhileCalling => {}
+        IncidentKind::LostNodes => {
+            plan.nodes = 5;
+            plan.config.dead_server_grace_ms = lost_nodes::GRACE.as_millis() as u64;
+        }
         IncidentKind::Restore => {
             plan.nodes = if rng.random_bool(0.5) { 3 } else { 5 };
             plan.config.all_are_founders = true;
@@ -109,6 +115,9 @@ async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult 
     wait_until_ready(&context.nodes).await?;
     let script = match kind {
         IncidentKind::PausedNode => paused_node::play(context).boxed(),
+        IncidentKind::LostNodes => lost_nodes::play(context).boxed(),
+        IncidentKind::FullBacklog => narrow_races::full_backlog(context).boxed(),
+        IncidentKind::StopWhileCalling => narrow_races::stop_while_calling(context).boxed(),
         IncidentKind::FullDisk => full_disk::play(context).boxed(),
         IncidentKind::SlowFollower => slow_nodes::slow_follower(context).boxed(),
         IncidentKind::SlowReplacement => slow_nodes::slow_replacement(context).boxed(),

@@ -1,12 +1,16 @@
 //! What a working leader must have done by now: deleted records beyond the limits of their topic, expired idle groups,
-//! and aborted transactions that exceed their timeout.
+//! removed silent members, and aborted transactions that exceed their timeout.
 
-use super::{Mismatch, Model, Partition, Topic};
+use super::{Group, Mismatch, Model, Partition, Topic};
 use seedlog_state::settings::Retention;
 
 const MS: u64 = 1_000_000;
 /// The leader applies the limits once a second.
 const APPLIED_WITHIN_NS: u64 = 2_000 * MS;
+/// The leader removes a member within this time after the end of its session.
+const REMOVED_WITHIN_NS: u64 = 1_000 * MS;
+/// A run does not wait for the end of longer sessions and retentions.
+const AWAITED_MS_MAX: u64 = 5_000;
 
 /// The longest time until the leader notices that an age of `age_ms` is reached. The leader commits a time count once a
 /// second, the first count after a record does not apply to it, and some time is lost between counts.
@@ -61,6 +65,23 @@ impl Model {
             }
         }
         self.check_transaction_timeouts(now_ns, working_ns)
+    }
+
+    /// The deadline and the description of the group that must change first, if no client has sent a request since
+    /// `silent_ns`. A group must change within one session, until it has no members. Then it must expire.
+    pub fn next_change_without_clients(&self, silent_ns: u64) -> Option<(u64, String)> {
+        let next_change = |name: &String, group: &Group| {
+            let since_ns = group.active_ns.max(silent_ns);
+            if group.is_unused() && self.group_retention_ms <= AWAITED_MS_MAX {
+                Some((since_ns + noticed_within_ns(self.group_retention_ms), format!("group {name} has not expired")))
+            } else if !group.members.is_empty() && group.session_ms_max <= AWAITED_MS_MAX {
+                let what = format!("group {name} still has the members {:?}", group.members.keys());
+                Some((since_ns + group.session_ms_max * MS + REMOVED_WITHIN_NS, what))
+            } else {
+                None
+            }
+        };
+        self.groups.iter().filter_map(|(name, versions)| next_change(name, versions.now().as_ref()?)).min()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{EndCause, Mismatch, Model, Versions};
 use crate::histories::TopicPartition;
+use crate::workload::consumer_protocol::SESSION_TIMEOUT;
 use seedlog_state::groups::{Committer, GroupChange, Groups, MemberUpdate, Members, TransactionOffsets};
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
@@ -23,6 +24,8 @@ pub struct Group {
     pub offsets: BTreeMap<String, i64>,
     /// The offsets of open transactions, the oldest first.
     pub pending: Vec<PendingOffset>,
+    /// The longest session timeout of the members.
+    pub session_ms_max: u64,
     /// When the last change was proposed.
     pub active_ns: u64,
 }
@@ -101,6 +104,11 @@ impl Model {
         since_join.find(|group| !has_member(group)).map(|group| group.active_ns)
     }
 
+    /// The members of all groups.
+    pub fn member_count(&self) -> usize {
+        self.groups.values().flat_map(Versions::now).map(|group| group.members.len()).sum()
+    }
+
     /// The names of all groups, including deleted ones.
     pub fn group_names(&self) -> Vec<String> {
         self.groups.keys().cloned().collect()
@@ -124,6 +132,7 @@ impl Model {
                 group.classic_generation = next.number;
                 group.epochs = None;
                 group.is_assigned = false;
+                group.session_ms_max = next.members.iter().map(|it| it.session_timeout_ms.into()).max().unwrap_or(0);
                 group.first_members = next.members.into_iter().map(|member| member.id).collect();
                 group.members = group.first_members.iter().map(|id| (id.clone(), Vec::new())).collect();
                 format!("rebalances group {name}: generation {} has the members {:?}", next.number, group.first_members)
@@ -205,6 +214,7 @@ impl Model {
         }
 
         group.generation += 1;
+        group.session_ms_max = SESSION_TIMEOUT.as_millis() as u64;
         group.is_assigned = true;
         group.first_members = epochs.keys().cloned().collect();
         group.members = epochs.keys().map(|id| (id.clone(), Vec::new())).collect();

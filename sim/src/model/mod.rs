@@ -33,6 +33,7 @@ use crate::histories::TopicPartition;
 use seedlog_log::WrittenEntry;
 use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::groups::GroupChange;
+use seedlog_state::quotas::{QuotaChange, QuotaEntity, QuotaKind};
 use seedlog_state::refusal::{BadGroup, Refusal};
 use seedlog_state::topics::{PartitionId, TopicId};
 use seedlog_state::{Command, FeatureLevel, Outcome};
@@ -57,6 +58,8 @@ pub struct Model {
     /// By transactional id: the index of the entry that began its open transaction.
     pub open_transactions: Versions<BTreeMap<String, u64>>,
     pub access: Versions<access::AccessState>,
+    /// In bytes per second.
+    pub quotas: Versions<BTreeMap<(QuotaEntity, QuotaKind), u64>>,
     pub compaction_rest: CompactionRest,
     /// By node: the index after its last applied entry.
     applied: BTreeMap<u32, Versions<u64>>,
@@ -212,11 +215,24 @@ impl Model {
             Command::Transaction { name, change } => self.change_transaction(&name, change, outcome, entry.id.index)?,
             Command::ForgetTransactionalIds { .. } => self.forget_transactional_ids(&state.transactions),
             Command::Access(update) => self.change_access(update.changes, entry.id.index),
+            Command::SetQuotas(changes) => self.change_quotas(changes),
             Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
             Command::Erasure(change) => self.events.push(format!("changes the erasures: {change:?}")),
             _ => {}
         }
         Ok(())
+    }
+
+    fn change_quotas(&mut self, changes: Vec<QuotaChange>) {
+        let mut quotas = self.quotas.now().clone();
+        for QuotaChange { entity, kind, bytes_per_s } in changes {
+            self.events.push(format!("sets {} of {entity} to {bytes_per_s:?}", kind.key()));
+            match bytes_per_s {
+                Some(rate) => quotas.insert((entity, kind), rate),
+                None => quotas.remove(&(entity, kind)),
+            };
+        }
+        self.quotas.set(self.now_ns, quotas);
     }
 
     /// What the entries since the last call have done, such as `trims offsets 0..5 of default#0/0`.

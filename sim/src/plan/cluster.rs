@@ -15,9 +15,8 @@ pub const MESSAGE_OVERHEAD_BYTES: usize = 2 << 10;
 /// Each cluster size, with the percentage of seeds that draw it.
 const CLUSTER_SIZE_WEIGHTS: [(u32, u32); 3] = [(1, 35), (3, 55), (5, 10)];
 
-/// A plan with faults, and without workloads. `nodes` sets the size of the cluster; `None`: the seed decides.
-pub(super) fn draw(seed: u64, nodes: Option<u32>, density: PlanDensity) -> Plan {
-    let nodes = nodes.unwrap_or_else(|| draw_nodes(seed));
+/// A plan with faults, and without workloads.
+pub(super) fn draw(seed: u64, nodes: u32, density: PlanDensity) -> Plan {
     let mut shape = rng_stream(seed, &["shape"]);
     let has_large_batches = nodes > 1 && shape.random_bool(0.15);
     let mut plan = Plan {
@@ -74,7 +73,7 @@ fn draw_traffic(seed: u64, has_large_batches: bool) -> Traffic {
     }
 }
 
-fn draw_nodes(seed: u64) -> u32 {
+pub(super) fn draw_nodes(seed: u64) -> u32 {
     let total: u32 = CLUSTER_SIZE_WEIGHTS.iter().map(|(_, weight)| weight).sum();
     let mut left = rng_stream(seed, &["nodes"]).random_range(0..total);
     for (nodes, weight) in CLUSTER_SIZE_WEIGHTS {

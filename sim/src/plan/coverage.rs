@@ -24,6 +24,8 @@ const RARE_STATES: &[&str] = &[
     "start_failed",
     "power_loss_while_slow",
     "incident_survived",
+    "majority_served_alone",
+    "abandoned_member_removed",
     "rollback_to_a_stopped_copy",
     "rollback_to_a_running_copy",
     "rollback_stopped_a_client",

@@ -1,6 +1,7 @@
 //! Expands a seed into a plan. Each plan has only some workloads and some kinds of fault, because features that are
 //! always present hide each other's bugs (Groce et al., "Swarm Testing", 2012).
 
+use super::lasting::MajorityDuty;
 use super::{Fault, Incident, IncidentKind, Plan, Rollback, Topics, cluster};
 use crate::workload::native::Native;
 use crate::workload::{self, Registration};
@@ -35,10 +36,12 @@ enum PlanStyle {
     },
     /// A lean plan, followed by the rollback of another cluster.
     WithRollback,
+    /// A lean plan, after which a minority of the nodes stays faulty.
+    WithFaultyMinority(MajorityDuty),
 }
 
 impl PlanStyle {
-    fn of(seed: u64, mirror: bool) -> PlanStyle {
+    fn of(seed: u64, nodes: Option<u32>, mirror: bool) -> PlanStyle {
         let cycle = seed / CYCLE_SEEDS;
         match seed % CYCLE_SEEDS {
             16 => PlanStyle::Crowded,
@@ -47,6 +50,9 @@ impl PlanStyle {
             slot @ (3 | 7 | 11) => PlanStyle::Focused { turn: 3 * cycle + slot / 4 },
             slot @ (8 | 14) if !mirror => PlanStyle::WithIncident { turn: 2 * cycle + slot / 14 },
             5 | 13 if !mirror => PlanStyle::WithRollback,
+            slot @ (1 | 10) if cfg!(madsim) && !mirror && nodes.is_none_or(|nodes| nodes >= 3) => {
+                PlanStyle::WithFaultyMinority(MajorityDuty::in_turn(2 * cycle + slot / 10))
+            }
             _ => PlanStyle::Lean,
         }
     }
@@ -60,7 +66,9 @@ pub fn plan(seed: u64, nodes: Option<u32>, mirror: bool) -> Plan {
 
 /// As [`plan`], with the workload named `required` among the drawn ones.
 pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&str>) -> Plan {
-    let style = PlanStyle::of(seed, mirror);
+    let style = PlanStyle::of(seed, nodes, mirror);
+    let nodes_min = if matches!(style, PlanStyle::WithFaultyMinority(_)) { 3 } else { 1 };
+    let nodes = nodes.unwrap_or_else(|| cluster::draw_nodes(seed).max(nodes_min));
     let density = if matches!(style, PlanStyle::Crowded) { PlanDensity::Crowded } else { PlanDensity::Lean };
     let mut plan = cluster::draw(seed, nodes, density);
     if !workload::custom().is_empty() && required.is_none() {
@@ -88,6 +96,7 @@ pub fn plan_with(seed: u64, nodes: Option<u32>, mirror: bool, required: Option<&
         PlanStyle::Focused { turn } => plan.apply_fault_script(turn),
         PlanStyle::WithIncident { turn } => plan.incident = Some(Incident::draw(seed, turn)),
         PlanStyle::WithRollback => plan.rollback = Some(Rollback::draw(seed, plan.nodes)),
+        PlanStyle::WithFaultyMinority(duty) => plan.add_faulty_minority(duty),
     }
     if mirror && workload::custom().is_empty() {
         let kind = if seed.is_multiple_of(2) { IncidentKind::Migration } else { IncidentKind::MoveFromSeedlog };
@@ -115,14 +124,21 @@ fn choose_workloads(seed: u64, style: PlanStyle, required: Option<&str>) -> Vec<
 
     let mut rng = rng_stream(seed, &["workloads"]);
     let mut candidates: Vec<_> = workload::registered().filter(|it| cfg!(madsim) || it.runs_on_processes).collect();
+    if let PlanStyle::WithFaultyMinority(MajorityDuty::Workload(name)) = style {
+        chosen.push(name);
+    }
     let count = match style {
         PlanStyle::Crowded => rng.random_range(6..=10),
         PlanStyle::Focused { .. } => rng.random_range(0..=1),
+        PlanStyle::WithFaultyMinority(MajorityDuty::FreeSpace) => 0,
+        PlanStyle::WithFaultyMinority(_) => rng.random_range(1..=2),
         _ => rng.random_range(1..=3),
     };
+    // Most pairs of workloads meet only in crowded plans, so these favour none.
+    let weight = |workload: &&Registration| if matches!(style, PlanStyle::Crowded) { 1 } else { workload.weight };
     while chosen.len() < count {
         candidates.retain(|workload| !chosen.contains(&workload.name));
-        let Ok(workload) = candidates.choose_weighted(&mut rng, |workload| workload.weight) else { break };
+        let Ok(workload) = candidates.choose_weighted(&mut rng, weight) else { break };
         chosen.push(workload.name);
     }
     chosen
@@ -210,6 +226,23 @@ mod tests {
                 assert_eq!(toml::from_str::<Plan>(&toml::to_string(&plan).unwrap()).unwrap(), plan);
             }
         }
+    }
+
+    #[cfg(madsim)]
+    #[test]
+    fn in_400_seeds_no_workload_is_rare_and_most_pairs_meet() {
+        let plans: Vec<Plan> = (0..400).map(|seed| plan(seed, None, false)).collect();
+        let seeds_with = |names: [&str; 2]| {
+            plans.iter().filter(|plan| names.iter().all(|name| plan.workloads.names().any(|it| it == *name))).count()
+        };
+        let names: Vec<&str> = workload::registered().map(|workload| workload.name).collect();
+        for name in &names {
+            assert!(seeds_with([name, name]) >= 20, "{name}");
+        }
+        let pairs = names.iter().flat_map(|one| names.iter().map(move |other| [*one, *other]));
+        let strangers: Vec<_> = pairs.filter(|pair| pair[0] < pair[1] && seeds_with(*pair) == 0).collect();
+        // Workloads with tiny limits for groups or topics exclude nine pairs.
+        assert!(strangers.len() <= 15, "{strangers:?}");
     }
 
     #[test]

@@ -87,6 +87,16 @@ impl Plan {
         self.last_rot_seed = None;
     }
 
+    /// Retention trims a busy topic beside an old one, and only the dead bytes make the leader relocate.
+    pub(super) fn trim_beside_an_old_topic(&mut self, old_partitions: u32) {
+        self.use_small_segments();
+        self.topics = Topics { partitions: vec![old_partitions], has_old: true, ..Topics::default() };
+        self.buggify.retain(|it| it.point != "early_relocation");
+        self.retain_bytes(8 << 10);
+        self.traffic.pause_ms_mean = 40;
+        self.traffic.record_bytes_max = 1 << 10;
+    }
+
     /// A few records fill a segment, and no other topic holds it back.
     fn use_small_segments(&mut self) {
         self.config.segment_bytes_max = 4 << 10;
@@ -241,17 +251,11 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.trouble_ms += 3_000;
 }
 
-/// Retention trims a busy topic beside an old one, and only the dead bytes make the leader relocate. A follower
-/// crashes right after it has taken a snapshot, and starts without a leader and without the relocations. Then machines
-/// lose power right after a purge.
+/// While the leader relocates an old topic, a follower crashes right after it has taken a snapshot. It starts without a
+/// leader and without the relocations. Then machines lose power right after a purge.
 fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
-    plan.use_small_segments();
-    plan.topics = Topics { partitions: vec![rng.random_range(1..=2)], has_old: true, ..Topics::default() };
-    plan.buggify.retain(|it| it.point != "early_relocation");
+    plan.trim_beside_an_old_topic(rng.random_range(1..=2));
     plan.set_buggify_point("late_read", 300);
-    plan.retain_bytes(8 << 10);
-    plan.traffic.pause_ms_mean = 40;
-    plan.traffic.record_bytes_max = 1 << 10;
     plan.workloads.insert(&Backups { pause_ms_mean: 2_000 });
     plan.trouble_ms = FORMED_MS;
     if plan.nodes > 1 {

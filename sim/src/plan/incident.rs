@@ -30,17 +30,33 @@ pub enum IncidentKind {
     MirrorGap,
     /// All disks are lost, and the nodes return one by one after a backup is restored.
     Restore,
+    /// Nodes leave or die, and nothing replaces them.
+    LostNodes,
     /// A Kafka cluster is copied and cut over. Only plans with a mirror draw this.
     Migration,
     /// A seedlog cluster is copied and cut over. Only plans with a mirror draw this.
     MoveFromSeedlog,
+    /// A write reaches a former leader whose backlog is full. Only scenarios have this kind and the next.
+    FullBacklog,
+    /// A node stops while calls wait for another leader.
+    StopWhileCalling,
 }
 
 impl Incident {
     /// Returns an incident whose kind `turn` selects in rotation.
     pub(super) fn draw(seed: u64, turn: u64) -> Incident {
         use IncidentKind::*;
-        let kinds = [PausedNode, FullDisk, SlowFollower, SlowReplacement, SlowSnapshots, BusyTable, MirrorGap, Restore];
+        let kinds = [
+            PausedNode,
+            FullDisk,
+            SlowFollower,
+            SlowReplacement,
+            SlowSnapshots,
+            BusyTable,
+            MirrorGap,
+            Restore,
+            LostNodes,
+        ];
         Incident { kind: kinds[(turn % kinds.len() as u64) as usize], seed: seed as u32 }
     }
 }

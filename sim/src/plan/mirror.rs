@@ -67,7 +67,7 @@ impl Plan {
     pub(super) fn add_mirror(&mut self, density: PlanDensity) {
         let mut rng = keyed(self.seed, &["plan".into(), "mirror".into()]);
         let nodes = if rng.random_bool(0.5) { 1 } else { 3 };
-        let mut destination = cluster::draw(rng.random(), Some(nodes), density);
+        let mut destination = cluster::draw(rng.random(), nodes, density);
         for plan in [&mut *self, &mut destination] {
             plan.faults.retain(|planned| !is_excluded(planned.fault.kind()));
             plan.previous_version.clear();

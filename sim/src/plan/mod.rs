@@ -11,6 +11,7 @@ mod failure;
 mod fault;
 mod focus;
 mod incident;
+mod lasting;
 mod limits;
 mod mirror;
 mod point;
@@ -26,6 +27,7 @@ pub use expand::{plan, plan_with};
 pub use failure::Failure;
 pub use fault::{CrashMoment, Damage, DiskError, Fault, FaultTarget, LinkDirection, PlannedFault};
 pub use incident::{Incident, IncidentKind};
+pub use lasting::{FaultyMinority, LastingFault};
 pub use limits::Limits;
 pub use mirror::{MirrorCrash, MirrorPlan};
 pub use point::{CrashPoint, CrashTrigger};
@@ -77,6 +79,9 @@ pub struct Plan {
     pub limits: Limits,
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<PlannedFault>,
+    /// If set: before heal, the majority must make progress while these faults last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub faulty_minority: Option<FaultyMinority>,
     /// The numbers of the nodes that start as the older version; see `to_next_version`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_version: Vec<u32>,

@@ -125,16 +125,9 @@ fn gossip_views(world: &World) -> GossipViews {
 
 /// Waits until no disk has more segments than the check `space` allows.
 pub(super) async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: &Supervisor) {
-    let live_bytes = world.lock().model.live_bytes();
-    let reconfigured = plan.faults.iter().filter_map(|planned| match planned.fault {
-        Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
-        _ => None,
-    });
-    let segment_bytes_max = reconfigured.fold(plan.config.segment_bytes_max, u64::max);
-
     let began = now_ns();
     for machine in supervisor.machines() {
-        while let Err(what) = space::check(&store_lengths(machine), live_bytes, segment_bytes_max) {
+        while let Err(what) = check_space(plan, world, machine) {
             // The leader may relocate nothing more, and reports this to the operator.
             let held_back = world.leader().and_then(|(_, leader)| leader.broker().status().held_back());
             if plan.limits.extents > 0
@@ -143,11 +136,22 @@ pub(super) async fn wait_for_free_space(plan: &Plan, world: &World, supervisor: 
                 return;
             }
             if now_ns() - began > RECOVERY_TIMEOUT.as_nanos() as u64 {
-                return world.fail("space", format!("long after heal, node {} {what}", machine.number));
+                return world.fail("space", format!("long after heal, {what}"));
             }
             madsim::time::sleep(10 * POLL_EVERY).await;
         }
     }
+}
+
+pub(super) fn check_space(plan: &Plan, world: &World, machine: &Machine) -> Result<(), String> {
+    let live_bytes = world.lock().model.live_bytes();
+    let reconfigured = plan.faults.iter().filter_map(|planned| match planned.fault {
+        Fault::Reconfigure { segment_bytes_max, .. } => Some(segment_bytes_max),
+        _ => None,
+    });
+    let segment_bytes_max = reconfigured.fold(plan.config.segment_bytes_max, u64::max);
+    let checked = space::check(&store_lengths(machine), live_bytes, segment_bytes_max);
+    checked.map_err(|what| format!("node {} {what}", machine.number))
 }
 
 /// The lengths of the segments without the zeros that were written ahead. A node removes these without a sync, so a power

@@ -1,15 +1,20 @@
 //! Runs one plan in the simulator and returns its report.
 //!
 //! A run has four phases. During *trouble*, clients work while faults happen. *Heal* ends all faults. The cluster then
-//! gets time to *settle*, and may lose power once more. Finally, the whole log is read and checked.
+//! gets time to *settle*, and may lose power once more. Finally, the whole log is read and checked, the clients die,
+//! and a node is inspected.
 //!
 //! - `site.rs`: takes one cluster through these phases.
+//! - `majority.rs`: demands progress before heal, while a minority of the nodes stays faulty.
 //! - `final_checks.rs`: the checks of the healed cluster.
+//! - `departure.rs`: kills all clients, and demands that the cluster lets go of what they held.
 //! - `replicas.rs`: reads each node's own copy of the log.
 //! - `panics.rs`: reports a panic like a failed check.
 //! - `report.rs`: checks the histories, and builds the report and the timeline.
 
+mod departure;
 mod final_checks;
+mod majority;
 mod panics;
 mod replicas;
 mod report;

@@ -2,7 +2,9 @@
 //! 0, and the other is the destination.
 
 use super::POLL_EVERY;
+use super::departure::check_departure;
 use super::final_checks::{check_bit_rot, check_gossip, check_lone_write, inspect_node, wait_for_free_space};
+use super::majority::demand_progress;
 use super::replicas::copy_replicas;
 use crate::client::last_writes;
 use crate::client::{Caller, READER, RECOVERY_TIMEOUT, local, reader, upgrader};
@@ -52,7 +54,16 @@ impl Site {
         let Site { plan, world, supervisor, .. } = self;
         supervisor.run_faults().await;
 
-        let mut serves = !world.has_failed() && supervisor.heal(RECOVERY_TIMEOUT).await;
+        let mut serves = !world.has_failed();
+        if serves && let Some(minority) = &plan.faulty_minority {
+            let settle = Duration::from_millis(minority.settle_ms);
+            match supervisor.heal_majority(minority, RECOVERY_TIMEOUT).await {
+                Some(majority) => demand_progress(plan, world, supervisor, &majority, settle).await,
+                None => serves = false,
+            }
+        }
+
+        serves = serves && !world.has_failed() && supervisor.heal(RECOVERY_TIMEOUT).await;
         if serves {
             for machine in supervisor.machines() {
                 local::read_repaired(world, machine.number, machine.id);
@@ -118,13 +129,17 @@ impl Site {
         }
     }
 
-    /// Checks gossip, one node's status and perhaps a flipped bit, and then kills the nodes.
+    /// Kills the clients. Checks what they leave, gossip, one node's status and perhaps a flipped bit, and then kills
+    /// the nodes.
     pub async fn end(self) {
         let Site { plan, world, clients, mut supervisor } = self;
         clients.cancel_readers();
-        clients.kill_custom_clients().await;
+        clients.kill_all().await;
         let restored = world.lock().restored_cluster.take();
         drop(restored);
+        if !world.has_failed() {
+            check_departure(&plan, &world).await;
+        }
 
         if plan.nodes > 1 && !world.has_failed() {
             check_gossip(&world).await;

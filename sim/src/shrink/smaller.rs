@@ -5,9 +5,10 @@ use serde_json::Value;
 
 pub type ShrinkStep = fn(&Plan) -> Vec<Plan>;
 
-pub const STEPS: [ShrinkStep; 10] = [
+pub const STEPS: [ShrinkStep; 11] = [
     incident,
     rollback,
+    faulty_minority,
     workloads,
     nodes,
     background_faults,
@@ -37,6 +38,10 @@ fn rollback(plan: &Plan) -> Vec<Plan> {
     ];
     let changed = simpler.into_iter().filter(|rollback| *rollback != plan.rollback);
     changed.map(|rollback| Plan { rollback, ..plan.clone() }).collect()
+}
+
+fn faulty_minority(plan: &Plan) -> Vec<Plan> {
+    plan.faulty_minority.iter().map(|_| Plan { faulty_minority: None, ..plan.clone() }).collect()
 }
 
 fn nodes(plan: &Plan) -> Vec<Plan> {

@@ -20,6 +20,7 @@ mod lost_answers;
 mod lost_end;
 mod lost_writes;
 mod membership;
+mod minority;
 mod misled;
 mod namesake;
 mod node;
@@ -140,6 +141,11 @@ impl Supervisor {
 
     /// Ends all faults. Returns whether every node serves within `wait_max`.
     pub async fn heal(&mut self, wait_max: Duration) -> bool {
+        self.end_faults();
+        self.wait_until_ready(wait_max).await
+    }
+
+    fn end_faults(&mut self) {
         self.world.event("heal");
         self.actions.clear();
         self.links.restore_all();
@@ -161,7 +167,6 @@ impl Supervisor {
         if let Some(node_index) = self.damaged_node {
             self.schedule_after_ms(1, Action::PollRepair { node_index, was_sound: false });
         }
-        self.wait_until_ready(wait_max).await
     }
 
     fn heal_node(&mut self, node_index: usize) {

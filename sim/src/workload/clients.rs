@@ -174,11 +174,12 @@ impl Clients {
         }
     }
 
-    /// Ends the tasks that the services under test have started themselves, so that the cluster becomes idle.
-    pub(crate) async fn kill_custom_clients(&self) {
-        let mut machines = self.machines.range(FIRST_CUSTOM_CLIENT..).peekable();
-        if machines.peek().is_some() {
-            machines.for_each(|(_, machine)| machine.reboot());
+    /// Kills every client, including the tasks that it has started itself.
+    #[cfg(madsim)]
+    pub(crate) async fn kill_all(&self) {
+        self.machines.values().for_each(|machine| machine.reboot());
+        // Only the services under test may still be writing.
+        if self.machines.range(FIRST_CUSTOM_CLIENT..).next().is_some() {
             clock::sleep(CALLS_END_WITHIN).await;
         }
     }

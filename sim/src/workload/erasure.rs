@@ -1,8 +1,9 @@
 //! An operator erases the records that the other workloads delete: on request, or with a short delay.
 //!
 //! The check *erased* examines the members' disks whenever a request is reported as complete. After heal, it waits
-//! until the disks are free of all that was deleted so far.
+//! until the disks are free of all that was deleted so far. The last deletion may fall into a running erasure.
 
+use super::compaction::admin::create_topic;
 use super::native::Native;
 use super::retention::Trimming;
 use crate::checks::erased::{self, DeletedRecords};
@@ -12,6 +13,8 @@ use seedlog_runtime::clock;
 
 /// The number of the client.
 const ERASER: u32 = 912;
+
+const SECRETS: &str = "secrets";
 
 const POLL_EVERY: Duration = Duration::from_millis(100);
 const PATIENCE_MS_MEAN: u64 = 2_000;
@@ -31,9 +34,12 @@ impl Workload for Erasure {
     const NAME: &str = "erasure";
     const SUMMARY: &str = "deleted records must leave all disks, on request and by a deadline";
     const WORK: &[&str] = &["erased_on_request", "erased_by_the_deadline"];
-    const RARE_STATES: &[&str] =
-        &["erasure_under_a_new_leader", "erasure_beside_a_transaction", "erasure_on_a_full_disk"];
-    const WEIGHT: u32 = 2;
+    const RARE_STATES: &[&str] = &[
+        "erasure_under_a_new_leader",
+        "erasure_beside_a_transaction",
+        "erasure_on_a_full_disk",
+        "deletion_during_an_erasure",
+    ];
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Erasure> {
         Native::ensure_producer(plan);
@@ -79,7 +85,7 @@ impl Operator {
         }
     }
 
-    /// Requests an erasure, and checks the disks when it is complete. Returns early at the end of the run.
+    /// Requests an erasure, and checks the disks when it is complete.
     async fn request(&mut self) -> Result<(), Error> {
         let world = self.context.world.clone();
         let deleted = world.lock().model.deleted_records();
@@ -92,7 +98,6 @@ impl Operator {
         loop {
             match self.caller.client().erasure().await {
                 Ok(erasure) if !erasure.is_requested => break,
-                _ if self.context.is_over() => return Ok(()),
                 Ok(_) => count_circumstances(&world, term),
                 Err(_) => self.caller.fail_over(),
             }
@@ -111,9 +116,13 @@ impl Operator {
 
     async fn finish(mut self, settings: Erasure) {
         let world = self.context.world.clone();
-        let deleted = world.lock().model.deleted_records();
         let delay_ms = Some(settings.delay_ms).filter(|ms| *ms > 0);
         self.set_delay(delay_ms).await;
+        let Plan { limits, mirror, .. } = &self.context.plan;
+        if delay_ms.is_some() && limits.extents == 0 && !limits.exact_topics && mirror.is_none() {
+            self.delete_during_an_erasure().await;
+        }
+        let deleted = world.lock().model.deleted_records();
 
         let erase = async {
             while delay_ms.is_none() && !lacks_extents(&world) && self.caller.client().erase_deleted().await.is_err() {
@@ -133,6 +142,34 @@ impl Operator {
 
         // The remaining checks need an idle cluster.
         self.set_delay(None).await;
+    }
+
+    /// The running erasure covers neither this deletion, nor a request that follows it.
+    async fn delete_during_an_erasure(&mut self) {
+        let world = self.context.world.clone();
+        let is_running = || world.leader().is_some_and(|(_, it)| it.node().monitor().erasures().0.running.is_some());
+        self.write_and_delete_topic().await;
+        let begun = async {
+            while !is_running() {
+                madsim::time::sleep(POLL_EVERY).await;
+            }
+        };
+        if clock::timeout(RECOVERY_TIMEOUT, begun).await.is_err() {
+            return;
+        }
+
+        self.write_and_delete_topic().await;
+        world.count("deletion_during_an_erasure");
+        if self.context.rng.random_bool(0.5) {
+            _ = self.request().await;
+        }
+    }
+
+    async fn write_and_delete_topic(&mut self) {
+        create_topic(self.context.caller(), SECRETS, TopicChange::default()).await;
+        let topic = self.caller.client().topic(SECRETS);
+        _ = topic.produce(vec![Record::default()]).await;
+        _ = topic.delete_topic().await;
     }
 
     async fn set_delay(&mut self, delay_ms: Option<u64>) {

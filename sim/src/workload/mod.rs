@@ -76,7 +76,7 @@ pub trait Workload: Default + Serialize + DeserializeOwned {
     /// The other counters of this workload. A long sweep fails if one of them stays at zero.
     const RARE_STATES: &'static [&'static str] = &[];
     /// How often seeds draw this workload, relative to the other built-in ones.
-    const WEIGHT: u32 = 1;
+    const WEIGHT: u32 = 2;
     /// Whether `ci/chaos` can run the clients against real processes, where there is no reference model.
     const RUNS_ON_PROCESSES: bool = false;
     /// Whether the clients create consumer groups, so that the plan must not have a tiny limit for groups.
@@ -90,6 +90,11 @@ pub trait Workload: Default + Serialize + DeserializeOwned {
 
     /// Starts the clients, and registers the checks for the end of the run. The nodes are still starting.
     fn start(self, clients: &mut Clients);
+
+    /// The counters that must keep growing while only a majority of the nodes is healthy.
+    fn progress(&self, _plan: &Plan) -> Vec<&'static str> {
+        Vec::new()
+    }
 
     /// Simpler settings for `shrink` to try, the largest reduction first. Repeating this step must come to an end.
     /// By default, it resets one field or halves one count.

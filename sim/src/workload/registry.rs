@@ -24,6 +24,8 @@ pub struct Registration {
     pub(crate) add_to: fn(&mut Plan, &mut ChaCha12Rng),
     pub(super) validate: fn(&Fields) -> Result<Fields, serde_json::Error>,
     pub(super) start: fn(&mut Clients),
+    /// See [`Workload::progress`]. Empty if the plan lacks the workload.
+    pub progress: fn(&Plan) -> Vec<&'static str>,
     pub(super) smaller: fn(&Fields) -> Vec<Fields>,
 }
 
@@ -50,6 +52,7 @@ impl Registration {
                     workload.start(clients);
                 }
             },
+            progress: |plan| plan.workloads.get::<W>().map_or_else(Vec::new, |workload| workload.progress(plan)),
             smaller: |fields| {
                 let workload: W = settings::parse(fields).expect("the settings were validated");
                 workload.smaller().iter().map(settings::changed_fields).collect()

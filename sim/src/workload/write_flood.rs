@@ -49,6 +49,7 @@ impl Workload for WriteFlood {
     const SUMMARY: &str = "one application floods a node with writes, and must not delay another";
     const WORK: &[&str] = &["write_beside_flood"];
     const RARE_STATES: &[&str] = &["write_waited_beside_flood", "flood_abandoned"];
+    const WEIGHT: u32 = 3;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<WriteFlood> {
         plan.config.in_flight_bytes_max = IN_FLIGHT_BYTES_MAX;

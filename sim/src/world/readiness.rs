@@ -50,6 +50,11 @@ impl World {
         self.is_healthy_since(at_ns) && self.is_ready_since(number, at_ns)
     }
 
+    /// As [`World::is_undisturbed_since`], and no damaged message can have delayed the node either.
+    pub fn is_prompt_since(&self, number: u32, at_ns: u64) -> bool {
+        self.is_undisturbed_since(number, at_ns) && self.lock().backoff_end_ns <= at_ns
+    }
+
     /// Whether the node has been ready, without an interruption, since `at_ns`.
     pub fn is_ready_since(&self, number: u32, at_ns: u64) -> bool {
         self.is_ready(number) && self.lock().ready_ns[&number] <= at_ns

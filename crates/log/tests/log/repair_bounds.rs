@@ -100,6 +100,22 @@ fn a_log_can_be_cut_before_entries_that_no_peer_has() {
     }
 }
 
+/// Found by seed 3510031: an interrupted repair left a segment without its state, behind an incomplete one. The peers
+/// send the missing entries only after the uncommitted end is cut, so the cut must not wait for them.
+#[test]
+fn the_end_is_cut_although_an_earlier_segment_is_incomplete() {
+    let disk = log();
+    let stores = stores(&disk);
+    cut(&disk, &stores[2], 100);
+    remove(&disk, &stores[3].with_extension("state"));
+    // Each segment has more than one entry, so this is inside a segment.
+    let end = stores[6].file_stem().unwrap().to_str().unwrap().parse::<u64>().unwrap() + 1;
+
+    repair(&disk, &dir(), &tiny(), &RepairPlan { end: Some(end), ..RepairPlan::default() }).unwrap();
+    repair_fully(&disk, &peer()).unwrap();
+    assert_eq!(reopen(&disk, &tiny()).unwrap().recovered.last.unwrap().index, end - 1);
+}
+
 #[test]
 fn entries_that_all_peers_have_trimmed_are_not_needed_any_more() {
     let peer = peer();

@@ -9,6 +9,7 @@ mod kafka_intruder;
 mod kafka_requests;
 mod users;
 
+use super::native::Native;
 use crate::client::*;
 
 // The numbers of the clients.
@@ -40,12 +41,17 @@ impl Workload for AccessControl {
         "login_at_a_lagging_node",
         "login_at_a_cut_off_node",
         "revoked_tail_ended",
+        "forbidden_tail_ended",
         "revoked_connection_closed",
     ];
-    const WEIGHT: u32 = 2;
 
-    fn draw(_: &mut Plan, rng: &mut ChaCha12Rng) -> Option<AccessControl> {
+    fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<AccessControl> {
         let has_users = rng.random_bool(0.75);
+        if has_users {
+            // The users follow the topic `default`.
+            plan.topics.busy = 0;
+            Native::ensure_producer(plan);
+        }
         Some(AccessControl { has_intruders: !has_users || rng.random_bool(0.6), has_users })
     }
 

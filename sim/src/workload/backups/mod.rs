@@ -42,7 +42,6 @@ impl Workload for Backups {
         "restored_cluster_served",
         "sequence_wrapped",
     ];
-    const WEIGHT: u32 = 2;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Backups> {
         Native::ensure_producer(plan);

@@ -84,7 +84,7 @@ impl Workload for Compaction {
         "gap_read",
         "keyless_record_refused",
     ];
-    const WEIGHT: u32 = 9;
+    const WEIGHT: u32 = 7;
     const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Compaction> {
@@ -139,6 +139,10 @@ impl Workload for Compaction {
         let world = clients.world().clone();
         clients.spawn_writer(CHANGELOG_ADMIN, work(plan.clone(), world.clone(), self));
         clients.check_at_end(finish(plan, world));
+    }
+
+    fn progress(&self, plan: &Plan) -> Vec<&'static str> {
+        if self.partitions == 0 || plan.limits.extents > 0 { Vec::new() } else { vec!["compacted"] }
     }
 }
 

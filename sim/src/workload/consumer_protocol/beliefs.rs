@@ -11,6 +11,8 @@ pub struct Beliefs(Arc<Mutex<SharedBeliefs>>);
 struct SharedBeliefs {
     /// By the number of the client.
     members: BTreeMap<u32, Belief>,
+    /// The members that have stopped for good.
+    retired_count: usize,
     /// All offsets before this one were processed.
     processed_ends: BTreeMap<TopicPartition, u64>,
 }
@@ -65,11 +67,22 @@ impl Beliefs {
         *end = offsets.end.max(*end);
     }
 
-    /// Checks that `member_count` members hold all partitions of their topics in equal shares.
-    pub fn check_balanced(&self, world: &World, member_count: usize) -> Result<(), String> {
+    pub fn note_retirement(&self) {
+        self.0.lock().retired_count += 1;
+    }
+
+    /// Checks that the members that have not retired hold exactly the partitions of their topics, in equal shares.
+    pub fn check_balanced(&self, world: &World, first_member_count: usize) -> Result<(), String> {
+        let member_count = first_member_count - self.0.lock().retired_count;
         let members: Vec<Belief> = self.0.lock().members.values().filter(|it| it.epoch > 0).cloned().collect();
         if members.len() < member_count {
             return Err(format!("only {} of {member_count} clients are members", members.len()));
+        }
+
+        let is_deleted =
+            |place: &&TopicPartition| topic_now(world, place.topic).is_none_or(|it| it.0 != place.topic_id);
+        if let Some(place) = members.iter().flat_map(|member| &member.partitions).find(is_deleted) {
+            return Err(format!("a member holds the deleted {place}"));
         }
 
         let topics = if members.iter().all(|member| member.is_classic) { &[FEED][..] } else { &[FEED, VOLATILE_FEED] };

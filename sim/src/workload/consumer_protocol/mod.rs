@@ -1,13 +1,15 @@
 //! A group that is deployed from the classic protocol to the consumer protocol (KIP-848) and back.
 //!
 //! Its members restart, die, stall, lose responses and repeat old requests, while an administrator adds partitions and
-//! recreates a topic. The topics need no records: a member processes a partition by advancing its position. The checks
-//! use what the members believe ([`Beliefs`]), because the group's own table cannot show two owners.
+//! recreates a topic. Some members, and that topic, may go for good. The topics need no records: a member processes a
+//! partition by advancing its position. The checks use what the members believe ([`Beliefs`]), because the group's own
+//! table cannot show two owners.
 
 mod beliefs;
 mod classic;
 mod heartbeats;
 mod offsets;
+mod operator;
 mod process;
 
 use crate::client::kafka::*;
@@ -19,6 +21,7 @@ use std::ops::Range;
 
 // The numbers of the clients.
 const FEED_ADMIN: u32 = 2_900;
+const OPERATOR: u32 = 2_901;
 pub const SUBSCRIBERS: Range<u32> = 2_910..2_920;
 /// This subject may read only the two topics of this workload.
 pub const SUBSCRIBER_SUBJECT: &str = "subscriber";
@@ -51,6 +54,10 @@ pub struct ConsumerProtocol {
     pub uses_pattern: bool,
     /// Whether the topics grow and are recreated.
     pub changes_topics: bool,
+    /// Whether an operator describes the group, and tries to delete its offsets.
+    pub has_operator: bool,
+    /// How many of the first members may stop without a successor. At least one member stays.
+    pub retiring_members: u32,
     /// Whether processes die, stall, lose responses and repeat old requests.
     pub has_mishaps: bool,
 }
@@ -68,8 +75,11 @@ impl Workload for ConsumerProtocol {
         "old_epoch_commit_refused",
         "deleted_partition_revoked",
         "stuck_member_removed",
+        "member_retired",
+        "consumer_group_described",
+        "subscribed_topic_retired",
     ];
-    const WEIGHT: u32 = 7;
+    const WEIGHT: u32 = 5;
     const CREATES_GROUPS: bool = true;
     const CREATES_TOPICS: bool = true;
 
@@ -88,6 +98,8 @@ impl Workload for ConsumerProtocol {
             // A mirror stops when a topic of its source is recreated.
             changes_topics: plan.mirror.is_none() && rng.random_bool(0.6),
             has_mishaps: rng.random_bool(0.8),
+            retiring_members: pick(&[0, 1, 2], rng),
+            has_operator: rng.random_bool(0.5),
         };
         if rng.random_bool(0.25) {
             plan.set_buggify_point(ABANDONED_UPDATE_POINT, 300);
@@ -99,11 +111,18 @@ impl Workload for ConsumerProtocol {
         let beliefs = Beliefs::default();
         let admin = clients.context(FEED_ADMIN);
         clients.spawn_writer(FEED_ADMIN, manage_topics(admin, self));
+        if self.has_operator {
+            clients.spawn_reader(OPERATOR, operator::work(clients.context(OPERATOR), self));
+        }
         for (nth, client) in (0..self.members).zip(SUBSCRIBERS) {
             let slot = Slot::new(clients.context(client), self, nth < self.static_members, beliefs.clone());
-            clients.spawn_reader(client, slot.run());
+            clients.spawn_reader(client, slot.run(nth < self.retiring_members && nth + 1 < self.members));
         }
         clients.check_at_end(wait_until_balanced(clients.context(READER), self, beliefs));
+    }
+
+    fn progress(&self, _: &Plan) -> Vec<&'static str> {
+        if self.members == 0 { Vec::new() } else { vec!["position_committed"] }
     }
 }
 
@@ -126,12 +145,15 @@ async fn manage_topics(mut context: ClientContext, settings: ConsumerProtocol) {
             _ = topics::with_short_timeout(client.topic(FEED).set_topic(with_partitions(partitions + 1))).await;
         } else if let Some((id, _)) = topic_now(&context.world, VOLATILE_FEED) {
             _ = topics::with_short_timeout(client.topic(VOLATILE_FEED).topic_id(id).delete_topic()).await;
+            if context.rng.random_bool(0.25) && topic_now(&context.world, VOLATILE_FEED).is_none() {
+                return context.count("subscribed_topic_retired");
+            }
             create_topic(context.caller(), VOLATILE_FEED, with_partitions(2)).await;
         }
     }
 }
 
-/// The check *live*: after heal, the members read all partitions, and have equal shares.
+/// The check *live*: after heal, the remaining members read all partitions, and have equal shares.
 async fn wait_until_balanced(context: ClientContext, settings: ConsumerProtocol, beliefs: Beliefs) {
     let began = clock::now();
     while let Err(what) = beliefs.check_balanced(&context.world, settings.members as usize) {

@@ -62,14 +62,19 @@ impl Slot {
         }
     }
 
-    pub async fn run(mut self) {
-        while topic_now(&self.context.world, VOLATILE_FEED).is_none() {
+    /// Starts one process after another. With `may_retire`, any of them can be the last one.
+    pub async fn run(mut self, may_retire: bool) {
+        while self.context.world.lock().model.topic(VOLATILE_FEED).since(0).all(Option::is_none) {
             self.context.back_off().await;
         }
 
         let mut protocol = if self.settings.is_deployed { Protocol::Classic } else { Protocol::Consumer };
         loop {
             let ending = self.run_process(protocol).await;
+            if may_retire && self.context.rng.random_bool(0.3) {
+                self.context.count("member_retired");
+                return self.beliefs.note_retirement();
+            }
             let is_rolled_back = self.settings.is_deployed && self.context.rng.random_bool(0.35);
             protocol =
                 if is_rolled_back || ending == Ending::Unsupported { Protocol::Classic } else { Protocol::Consumer };

@@ -24,7 +24,6 @@ impl Workload for Idempotent {
     const WORK: &[&str] = &["repeated", "epoch_raised"];
     const RARE_STATES: &[&str] =
         &["producer_refused", "producer_forgotten", "five_batches_repeated", "skipped_what_the_log_had"];
-    const WEIGHT: u32 = 2;
     const RUNS_ON_PROCESSES: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Idempotent> {

@@ -5,6 +5,7 @@ mod consumer;
 mod producer;
 mod reader;
 
+use super::conditional::Conditional;
 use super::retention::Trimming;
 use crate::client::kafka::*;
 use crate::client::*;
@@ -62,5 +63,10 @@ impl Workload for Kafka {
                 clients.read_from(plan.lasting_partition(plan.busy_partition()), client, consumer::consume);
             }
         }
+    }
+
+    fn progress(&self, plan: &Plan) -> Vec<&'static str> {
+        let may_be_refused = plan.limits.producer_bytes > 0 || plan.workloads.contains::<Conditional>();
+        if self.producers.min(self.readers) == 0 || may_be_refused { Vec::new() } else { Self::WORK.to_vec() }
     }
 }

@@ -30,10 +30,11 @@ impl Workload for KafkaAdmin {
         "kafka_written_without_acks",
         "kafka_old_epoch_refused",
         "kafka_batch_overtook",
+        "kafka_damaged_batch_refused",
         "kafka_append_time_read",
         "topic_default_changed",
     ];
-    const WEIGHT: u32 = 2;
+    const WEIGHT: u32 = 3;
     const CREATES_GROUPS: bool = true;
     const CREATES_TOPICS: bool = true;
 

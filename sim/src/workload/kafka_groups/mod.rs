@@ -29,8 +29,9 @@ impl Workload for KafkaGroups {
     const NAME: &str = "kafka_groups";
     const SUMMARY: &str = "rebalances, static members, sessions and commits in the Kafka protocol";
     const WORK: &[&str] = &["rebalanced", "old_generation_refused"];
-    const RARE_STATES: &[&str] = &["static_member_replaced", "generation_outlived_a_leader", "silent_member_removed"];
-    const WEIGHT: u32 = 7;
+    const RARE_STATES: &[&str] =
+        &["static_member_replaced", "static_member_evicted", "generation_outlived_a_leader", "silent_member_removed"];
+    const WEIGHT: u32 = 4;
     const CREATES_GROUPS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<KafkaGroups> {
@@ -54,6 +55,10 @@ impl Workload for KafkaGroups {
                 short_session::work(context, self)
             });
         }
+    }
+
+    fn progress(&self, _: &Plan) -> Vec<&'static str> {
+        if self.sole_members == 0 { Vec::new() } else { vec!["rebalanced"] }
     }
 }
 

@@ -3,8 +3,8 @@
 
 use super::*;
 use seedlog_client::kafka::messages::{
-    GroupProtocol, HeartbeatRequest, JoinGroupRequest, MemberAssignment, OffsetCommitRequest, OffsetFetchRequest,
-    OffsetToCommit, SyncGroupRequest,
+    GroupProtocol, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, LeavingMember, MemberAssignment,
+    OffsetCommitRequest, OffsetFetchRequest, OffsetToCommit, SyncGroupRequest,
 };
 
 /// A slower join may have been forwarded twice. Its second copy may start a rebalance at any later time.
@@ -54,8 +54,7 @@ impl SoleMember {
             match self.context.rng.random_range(0..12) {
                 0 => self.join_again().await?,
                 7.. if settings.is_restless => self.join_again().await?,
-                // The group keeps its member, and must not expire.
-                6 if self.context.rng.random_bool(0.1) => return None,
+                6 if self.context.rng.random_bool(0.2) => return self.abandon_group().await,
                 1..=2 => self.fetch().await,
                 3..=5 => {
                     self.sent += 1;
@@ -75,12 +74,9 @@ impl SoleMember {
                     }
                 }
                 _ => {
-                    let Identity { id: member_id, generation } = self.now.clone();
                     let new_term = self.context.world.term();
-                    let group = self.group.clone();
-                    let instance_id = self.instance_id.clone();
-                    let beat = self.session.call(HeartbeatRequest { group, generation, member_id, instance_id }).await;
-                    if beat.is_some_and(|it| self.check_success("a heartbeat", it.error)) && new_term > term {
+                    let beat = self.heartbeat(self.now.clone()).await;
+                    if beat.is_some_and(|code| self.check_success("a heartbeat", code)) && new_term > term {
                         self.context.world.count("generation_outlived_a_leader");
                         term = new_term;
                     }
@@ -148,7 +144,7 @@ impl SoleMember {
         Some(())
     }
 
-    /// Asks for the next generation, or starts again as a static member. Then commits with the earlier identity.
+    /// Asks for the next generation, or starts again as a static member. Then uses the earlier identity.
     async fn join_again(&mut self) -> Option<()> {
         let earlier = self.now.clone();
         let restarts = self.instance_id.is_some() && self.context.rng.random_bool(0.5);
@@ -160,13 +156,41 @@ impl SoleMember {
             self.fail(format!("was {earlier:?} before"));
         }
 
-        match self.commit(earlier.clone(), i64::MAX / 2).await? {
+        let is_commit = self.context.rng.random_bool(0.8);
+        let code = if is_commit {
+            self.commit(earlier.clone(), i64::MAX / 2).await
+        } else {
+            self.heartbeat(earlier.clone()).await
+        };
+        match code? {
             ErrorCode::FENCED_INSTANCE_ID if restarts => self.context.world.count("static_member_replaced"),
             ErrorCode::ILLEGAL_GENERATION if !restarts => self.context.world.count("old_generation_refused"),
             code if code.is_retriable() => {}
-            code => self.fail(format!("got {code:?} for a commit as {earlier:?}")),
+            code => self.fail(format!("got {code:?} for a request as {earlier:?}")),
         }
         Some(())
+    }
+
+    /// An operator removes a static member by its instance id. Any other member stays, and its group must not expire.
+    async fn abandon_group(&mut self) -> Option<()> {
+        let instance_id = Some(self.instance_id.clone()?);
+        let members = vec![LeavingMember { member_id: String::new(), instance_id, reason: None }];
+        let request = LeaveGroupRequest { group: self.group.clone(), member_id: String::new(), members };
+        let left = self.session.call(request).await.filter(|left| left.error == ErrorCode::NONE)?;
+        left.members.first().filter(|member| member.error == ErrorCode::NONE)?;
+
+        let group = self.context.world.lock().model.group(&self.group).now().clone();
+        if group.is_some_and(|group| !group.members.is_empty()) {
+            self.fail("was removed by an operator, and is still a member".to_owned());
+        }
+        self.context.count("static_member_evicted");
+        Some(())
+    }
+
+    async fn heartbeat(&mut self, Identity { id: member_id, generation }: Identity) -> Option<ErrorCode> {
+        let group = self.group.clone();
+        let instance_id = self.instance_id.clone();
+        Some(self.session.call(HeartbeatRequest { group, generation, member_id, instance_id }).await?.error)
     }
 
     async fn commit(&mut self, Identity { id: member_id, generation }: Identity, offset: i64) -> Option<ErrorCode> {

@@ -4,6 +4,7 @@
 mod late_tail;
 mod slow_tail;
 
+use super::conditional::Conditional;
 use crate::client::*;
 
 // The numbers of the clients.
@@ -31,7 +32,7 @@ pub struct Native {
 impl Workload for Native {
     const NAME: &str = "native";
     const SUMMARY: &str = "gRPC producers and consumers at single nodes, without retries";
-    const WORK: &[&str] = &["native_batch_acked", "describe"];
+    const WORK: &[&str] = &["native_batch_acked", "tail_record_read", "describe"];
     const RARE_STATES: &[&str] = &[
         "start_at_a_time",
         "waited_and_read",
@@ -44,7 +45,6 @@ impl Workload for Native {
         "slow_tail_caught_up",
         "forwarded_produce",
     ];
-    const WEIGHT: u32 = 2;
     const RUNS_ON_PROCESSES: bool = true;
 
     fn draw(_: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Native> {
@@ -77,6 +77,16 @@ impl Workload for Native {
         }
         for client in SLOW_TAILS..SLOW_TAILS + self.slow_tails {
             clients.write_to(plan.busy_partition(), client, slow_tail::fall_behind);
+        }
+    }
+
+    fn progress(&self, plan: &Plan) -> Vec<&'static str> {
+        let is_fenced = plan.workloads.get::<Conditional>().is_some_and(|conditional| conditional.fencers > 0);
+        match self {
+            _ if is_fenced => Vec::new(),
+            Native { producers: 0, .. } => Vec::new(),
+            Native { consumers: 0, .. } => vec!["native_batch_acked"],
+            _ => vec!["native_batch_acked", "tail_record_read"],
         }
     }
 }

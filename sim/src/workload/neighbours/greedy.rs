@@ -5,7 +5,8 @@ use futures_util::future::join_all;
 use seedlog_client::ProducerSequence;
 use seedlog_state::owners::PrincipalId;
 
-const BURST_REQUESTS: u64 = 24;
+/// One burst stays within the share of the application, and two exceed the limit for groups.
+const BURST_REQUESTS: u64 = 40;
 
 pub(super) async fn run(mut context: ClientContext, settings: Neighbours, registers_producers: bool) {
     let Some(situation) = Situation::at_start(&mut context).await else { return };
@@ -19,8 +20,9 @@ pub(super) async fn run(mut context: ClientContext, settings: Neighbours, regist
         next += burst;
         let client = caller.client().clone();
         let mut has_responses = join_all(names.iter().map(|name| create_group(&context, &client, name))).await;
+        check_share(&context, situation);
         if registers_producers && situation.has_principals {
-            has_responses.extend(join_all((0..burst.max(2)).map(|_| register_producer(&context, &client))).await);
+            has_responses.extend(join_all((0..burst.clamp(2, 24)).map(|_| register_producer(&context, &client))).await);
             write_with_invented_producer_id(&mut context, &mut session).await;
         }
         // A connection handles these requests one at a time.
@@ -75,6 +77,17 @@ async fn write_with_invented_producer_id(context: &mut ClientContext, session: &
         context.fail("limits", format!("the invented producer {} does not belong to its client", producer.id));
     }
     context.count("greedy_producer_invented");
+}
+
+/// One leader must not let a burst exceed the share of its application.
+fn check_share(context: &ClientContext, situation: Situation) {
+    let Some((_, leader)) = context.world.leader() else { return };
+    let monitor = leader.node().monitor();
+    let share = monitor.limits().groups / 4 * 3;
+    let count = monitor.state().groups.iter().filter(|(name, _)| name.contains("greedy")).count();
+    if count > share && situation.has_principals && monitor.status().term == situation.term {
+        context.fail("limits", format!("the greedy application has {count} groups, and its share is {share}"));
+    }
 }
 
 /// An application can fill three quarters of a limit. The check asks for 70 %, which leaves room for one group.

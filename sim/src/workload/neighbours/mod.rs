@@ -41,7 +41,7 @@ impl Workload for Neighbours {
     const WORK: &[&str] = &["greedy_group_refused", "modest_group_admitted"];
     const RARE_STATES: &[&str] =
         &["greedy_producer_refused", "greedy_producer_invented", "modest_producer_admitted", "modest_id_survived"];
-    const WEIGHT: u32 = 2;
+    const WEIGHT: u32 = 4;
     const CREATES_GROUPS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Neighbours> {
@@ -61,7 +61,12 @@ impl Workload for Neighbours {
             plan.limits.producer_bytes = 4_000;
             plan.limits.producer_idle_ms = 4_000;
         }
-        Some(Neighbours { sends_bursts: rng.random_bool(0.5) })
+        let sends_bursts = rng.random_bool(0.5);
+        if sends_bursts {
+            // Requests arrive a millisecond apart, and must be in flight together.
+            plan.config.disk_step_us_max = plan.config.disk_step_us_max.max(6_400);
+        }
+        Some(Neighbours { sends_bursts })
     }
 
     fn start(self, clients: &mut Clients) {

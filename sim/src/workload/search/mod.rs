@@ -23,6 +23,7 @@ impl Workload for Search {
     const WORK: &[&str] = &["search_finished"];
     const RARE_STATES: &[&str] =
         &["search_step_without_records", "search_overtaken_by_a_trim", "search_continued_at_another_node"];
+    const WEIGHT: u32 = 3;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Search> {
         Native::ensure_producer(plan);

@@ -60,6 +60,9 @@ impl GroupFiller {
             self.caller.client().delete_group(&unused.name, None).await.ok()?;
         }
         let member = self.join(group).await?;
+        if self.context.rng.random_bool(0.2) {
+            return self.assign_too_much(group, &member).await;
+        }
         self.fill().await?;
         self.use_admission(group, &member).await?;
 
@@ -152,19 +155,36 @@ impl GroupFiller {
         }
     }
 
-    async fn use_admission(&mut self, group: &str, member: &JoinGroupResponse) -> Option<()> {
-        let world = self.context.world.clone();
-        let assignment = vec![0; 10 + self.context.place.topic.len() + 4 * self.context.partitions() as usize];
+    async fn assign(&mut self, group: &str, member: &JoinGroupResponse, bytes: usize) -> Option<ErrorCode> {
         let sync = SyncGroupRequest {
             group: group.to_owned(),
             generation: member.generation,
             member_id: member.member_id.clone(),
             instance_id: None,
-            assignments: vec![MemberAssignment { member_id: member.member_id.clone(), assignment: assignment.into() }],
+            assignments: vec![MemberAssignment {
+                member_id: member.member_id.clone(),
+                assignment: vec![0; bytes].into(),
+            }],
             protocol_type: member.protocol_type.clone(),
             protocol: Some(member.protocol.clone()),
         };
-        match self.session.call(sync).await?.error {
+        Some(self.session.call(sync).await?.error)
+    }
+
+    /// One group must not take the space of all.
+    async fn assign_too_much(&mut self, group: &str, member: &JoinGroupResponse) -> Option<()> {
+        match self.assign(group, member, GROUP_BYTES / 2).await? {
+            ErrorCode::NONE => self.context.fail("limits", format!("group {group} took half of the space of all")),
+            ErrorCode::GROUP_MAX_SIZE_REACHED => self.context.count("large_assignment_refused"),
+            _ => return None,
+        }
+        Some(())
+    }
+
+    async fn use_admission(&mut self, group: &str, member: &JoinGroupResponse) -> Option<()> {
+        let world = self.context.world.clone();
+        let assignment_bytes = 10 + self.context.place.topic.len() + 4 * self.context.partitions() as usize;
+        match self.assign(group, member, assignment_bytes).await? {
             ErrorCode::NONE => {}
             ErrorCode::GROUP_MAX_SIZE_REACHED => {
                 world.fail("limits", format!("group {group} was admitted, and has no space for its assignment"));

@@ -27,10 +27,11 @@ impl Workload for StateLimits {
         "new_group_refused",
         "group_growth_refused",
         "large_group_refused",
+        "large_assignment_refused",
         "too_many_groups",
         "kafka_member_refused",
     ];
-    const WEIGHT: u32 = 2;
+    const WEIGHT: u32 = 3;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<StateLimits> {
         let others: Vec<_> = plan.workloads.names().flat_map(super::find).collect();

@@ -7,6 +7,7 @@
 
 mod checkpointer;
 pub mod copies;
+mod doomed;
 mod link;
 mod member;
 mod membership;
@@ -20,6 +21,7 @@ use crate::client::kafka::*;
 use crate::client::*;
 use crate::histories::{CHANGELOG, COMPACTED_OUTPUTS, INPUTS, OUTPUTS};
 use crate::model::{self, Mismatch};
+use crate::plan::Limits;
 use crate::workload::compaction::view;
 use futures_util::future::join;
 use producer::{TransactionFailure, TransactionalProducer};
@@ -30,6 +32,7 @@ use seedlog_state::transactions::TransactionEnding;
 const OPERATOR: u32 = 2_000;
 const CHECKPOINTER: u32 = 2_001;
 const LAST_PRODUCER: u32 = 2_002;
+const DOOMED_PRODUCER: u32 = 2_003;
 const READERS: u32 = 2_010;
 const STEADY_PRODUCERS: u32 = 2_020;
 const COPYING_MEMBERS: u32 = 2_100;
@@ -52,6 +55,8 @@ pub struct Transactions {
     pub mixes_protocols: bool,
     /// Whether a client takes a new id for each transaction, and commits from a new connection.
     pub has_checkpointer: bool,
+    /// Whether a client deletes a topic of each of its transactions before the commit.
+    pub deletes_topics: bool,
     /// Whether each output has a consumer.
     pub has_readers: bool,
     /// Whether an operator lists and aborts transactions.
@@ -86,8 +91,10 @@ impl Workload for Transactions {
         "uncommitted_record_read",
         "transactional_id_forgotten",
         "trim_stopped_by_a_transaction",
+        "transaction_outlived_a_topic",
+        "transaction_described",
     ];
-    const WEIGHT: u32 = 7;
+    const WEIGHT: u32 = 5;
     const CREATES_GROUPS: bool = true;
     const CREATES_TOPICS: bool = true;
 
@@ -123,7 +130,8 @@ impl Workload for Transactions {
                 // Only a pass can make room for new ranges.
                 plan.limits.extents = 0;
             }
-            _ => {}
+            // A mirror stops when a topic of its source is recreated.
+            _ => transactions.deletes_topics = plan.mirror.is_none(),
         }
         Some(transactions)
     }
@@ -133,6 +141,12 @@ impl Workload for Transactions {
         let world = clients.world().clone();
         clients.spawn_writer(OPERATOR, work(plan.clone(), world.clone(), self));
         clients.check_at_end(finish(plan, world));
+    }
+
+    fn progress(&self, plan: &Plan) -> Vec<&'static str> {
+        let Limits { producer_bytes, ranges, transaction_bytes, .. } = plan.limits;
+        let may_be_refused = producer_bytes + ranges + transaction_bytes > 0;
+        if self.producers + self.members == 0 || may_be_refused { Vec::new() } else { vec!["transaction_committed"] }
     }
 }
 
@@ -151,6 +165,9 @@ async fn work(plan: Plan, world: World, transactions: Transactions) {
     }
     if transactions.has_checkpointer {
         writing.push(seedlog_runtime::spawn(checkpointer::work(context(CHECKPOINTER, plain))));
+    }
+    if transactions.deletes_topics {
+        writing.push(seedlog_runtime::spawn(doomed::work(context(DOOMED_PRODUCER, plain))));
     }
     if transactions.has_operator {
         writing.push(seedlog_runtime::spawn(operator::work(context(OPERATOR, plain), transactions)));

@@ -7,6 +7,7 @@ use crate::workload::compaction::admin::{config, create_topic};
 use futures_util::future::join3;
 use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::{AbortTransactionRequest, ListTransactionsRequest};
+use seedlog_client::kafka::messages::{DescribeProducersRequest, DescribeTransactionsRequest};
 use seedlog_client::{ApiError, Error};
 use seedlog_runtime::rpc::channel;
 use std::collections::BTreeMap;
@@ -38,6 +39,7 @@ pub async fn work(mut context: ClientContext, transactions: Transactions) {
         match context.rng.random_range(0..10) {
             0..2 => _ = clock::timeout(RESPONSE_TIMEOUT, list_and_abort(&mut context)).await,
             2 if transactions.trims => trim(&mut context).await,
+            3 => _ = describe_with_kafka(&mut session, &context).await,
             _ => {
                 let partition = context.rng.random_range(0..INPUT_PARTITIONS);
                 fetch_stable_offset(&mut session, &context, partition).await;
@@ -66,6 +68,31 @@ async fn list_and_abort(context: &mut ClientContext) -> Option<()> {
         world.fail("atomic", format!("client {client} has aborted the transaction of {name}, which is still open"));
     }
     world.count("transaction_aborted_by_an_operator");
+    Some(())
+}
+
+/// Looks for a hanging transaction, as `kafka-transactions.sh` does.
+async fn describe_with_kafka(session: &mut KafkaSession, context: &ClientContext) -> Option<()> {
+    let ClientContext { client, place, world, .. } = context;
+    let name = world.lock().model.open_transactions.now().keys().next()?.clone();
+    let called_ns = now_ns();
+    let described = session.call(DescribeTransactionsRequest { transactional_ids: vec![name.clone()] }).await?;
+    let described = described.transactions.first().filter(|it| it.error == ErrorCode::NONE)?;
+    world.verify("status", format_args!("client {client} asked whether {name} is open"), |model| {
+        let is_open = described.state == "Ongoing";
+        model.open_transactions.check_linearizable(called_ns, is_open, |open| open.contains_key(&name))
+    });
+
+    let topics = by_topic(*place, vec![place.partition.cast_signed()]);
+    let called_ns = now_ns();
+    let described = session.call(DescribeProducersRequest { topics }).await?.topics.pop()?.partitions.pop()?;
+    let starts = described.producers.iter().map(|producer| producer.transaction_start_offset.cast_unsigned());
+    if described.error == ErrorCode::NONE {
+        world.verify("status", format_args!("client {client} asked for the first open offset of {place}"), |model| {
+            model.partition(*place)?.first_open.check_linearizable(called_ns, starts.min(), |first| *first)
+        });
+        world.count("transaction_described");
+    }
     Some(())
 }
 

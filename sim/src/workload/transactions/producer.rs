@@ -23,6 +23,10 @@ pub struct TransactionalProducer {
     /// The transactional id.
     pub name: String,
     pub timeout_ms: u32,
+    /// The group whose offsets the producer commits.
+    pub group: &'static str,
+    /// Whether one of its topics is recreated. A node that lags then takes the name for the deleted topic.
+    pub has_recreated_topic: bool,
     pub epoch: ProducerEpoch,
     sequences: BTreeMap<TopicPartition, u32>,
     /// Whether [`TransactionalProducer::rewind`] has changed a sequence in this epoch.
@@ -41,7 +45,7 @@ enum TransactionStep {
     AddPartition(TopicPartition),
     Write(TopicPartition, Vec<Record>),
     AddGroup,
-    SendOffset(MemberIdentity, TxnOffset),
+    SendOffset(MemberIdentity, &'static str, TxnOffset),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +62,17 @@ impl Transaction {
     pub fn steps_left(&self) -> usize {
         self.steps.len()
     }
+
+    /// Adds a record and an offset in a partition that will be deleted before the commit. The ledger knows neither.
+    pub fn add_doomed_parts(&mut self, place: TopicPartition) {
+        let non_member = MemberIdentity { generation: -1, member_id: String::new() };
+        self.steps.extend([
+            TransactionStep::AddPartition(place),
+            TransactionStep::Write(place, vec![Record::default()]),
+            TransactionStep::AddGroup,
+            TransactionStep::SendOffset(non_member, place.topic, TxnOffset::default()),
+        ]);
+    }
 }
 
 impl TransactionalProducer {
@@ -69,6 +84,8 @@ impl TransactionalProducer {
             name,
             timeout_ms,
             epoch,
+            group: GROUP,
+            has_recreated_topic: false,
             sequences: BTreeMap::new(),
             has_rewound: false,
         }
@@ -127,7 +144,7 @@ impl TransactionalProducer {
                 metadata: Some(context.world.lock().ledger.add_part(number)),
                 ..TxnOffset::default()
             };
-            steps.extend([TransactionStep::AddGroup, TransactionStep::SendOffset(identity, offset)]);
+            steps.extend([TransactionStep::AddGroup, TransactionStep::SendOffset(identity, INPUTS, offset)]);
         }
         Transaction { number, steps, first_sequences }
     }
@@ -140,7 +157,9 @@ impl TransactionalProducer {
                 Some(TransactionStep::AddPartition(place)) => self.add_partition(place).await?,
                 Some(TransactionStep::Write(place, records)) => self.write(place, &records).await?,
                 Some(TransactionStep::AddGroup) => self.add_group().await?,
-                Some(TransactionStep::SendOffset(identity, offset)) => self.send_offset(identity, offset).await?,
+                Some(TransactionStep::SendOffset(identity, topic, offset)) => {
+                    self.send_offset(identity, topic, offset).await?
+                }
             }
         }
         Ok(())
@@ -216,21 +235,26 @@ impl TransactionalProducer {
             transactional_id: self.name.clone(),
             producer_id: self.epoch.id.cast_signed(),
             producer_epoch: self.epoch.epoch.cast_signed(),
-            group: GROUP.to_owned(),
+            group: self.group.to_owned(),
         };
         self.call_with_retries(request, TRIES_MAX, |it| it.error).await.map(drop)
     }
 
-    async fn send_offset(&mut self, identity: MemberIdentity, offset: TxnOffset) -> Result<(), TransactionFailure> {
+    async fn send_offset(
+        &mut self,
+        identity: MemberIdentity,
+        topic: &str,
+        offset: TxnOffset,
+    ) -> Result<(), TransactionFailure> {
         let request = TxnOffsetCommitRequest {
             transactional_id: self.name.clone(),
-            group: GROUP.to_owned(),
+            group: self.group.to_owned(),
             producer_id: self.epoch.id.cast_signed(),
             producer_epoch: self.epoch.epoch.cast_signed(),
             generation: identity.generation,
             member_id: identity.member_id,
             instance_id: None,
-            topics: vec![ByTopic { name: INPUTS.to_owned(), partitions: vec![offset] }],
+            topics: vec![ByTopic { name: topic.to_owned(), partitions: vec![offset] }],
         };
         let tries = if self.context().rng.random_bool(0.7) { 1 } else { TRIES_MAX };
         self.call_with_retries(request, tries, |it| it.topics[0].partitions[0].error).await.map(drop)
@@ -279,6 +303,7 @@ impl TransactionalProducer {
                 world.count("transaction_of_a_former_member_refused");
                 TransactionFailure::NotAMember
             }
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if self.has_recreated_topic => return Ok(()),
             // The request was out of turn. The connection knows the right turn now, so the client retries on it.
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 world.count("transaction_request_out_of_turn");

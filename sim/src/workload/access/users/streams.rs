@@ -1,7 +1,8 @@
 //! A user keeps a tail or a Kafka connection open. The node must end it when the user is deleted or gets a new
-//! password, even if it is idle.
+//! password, even if it is idle. A tail gets no record that the node receives after the removal of the user's ACL.
 
 use super::*;
+use crate::workload::compaction::view;
 use seedlog_client::Start;
 use seedlog_client::kafka::messages::MetadataRequest;
 
@@ -25,15 +26,27 @@ pub(super) async fn work(mut visitor: LoginClient) {
     }
 }
 
-async fn tail(session: &UserSession<'_>, start: Start) {
+pub(super) async fn tail(session: &UserSession<'_>, start: Start) {
     let need = RequiredPermission { operation: Operation::Read, resource_type: ResourceType::Topic, name: DEFAULT };
     let opened = session.client().consume_stream(start).await;
     session.check_grpc_result("ConsumeStream", need, opened.as_ref().err());
     let Ok(mut records) = opened else { return };
     while let Some(record) = records.next().await {
-        let Err(error) = record else { continue };
-        if matches!(error, Error::Server(ApiError::LoginFailed)) {
-            session.visitor.world.count("revoked_tail_ended");
+        let world = &session.visitor.world;
+        let error = match record {
+            Ok(record) => {
+                let partition = TopicPartition::DEFAULT;
+                let committed_ns = view(world, partition, |it| it.records.get(&record.offset).map_or(0, |it| it.at_ns));
+                let read_ns = committed_ns.max(session.began_ns);
+                session.check_decision("ConsumeStream", Some(need), read_ns, AccessDecision::Allowed);
+                continue;
+            }
+            Err(error) => error,
+        };
+        match error {
+            Error::Server(ApiError::LoginFailed) => world.count("revoked_tail_ended"),
+            Error::Server(ApiError::PermissionDenied { .. }) => world.count("forbidden_tail_ended"),
+            _ => {}
         }
         return session.check_grpc_result("ConsumeStream", need, Some(&error));
     }

@@ -45,7 +45,7 @@ impl Operator {
         let topic = self.context.world.lock().model.topic(SCRATCH_TOPIC).now().clone();
         let Some(topic) = topic else { return self.create_topic().await };
         self.context.place = TopicPartition { topic: SCRATCH_TOPIC, topic_id: topic.id, partition: 0 };
-        match self.context.rng.random_range(0..15) {
+        match self.context.rng.random_range(0..16) {
             0 => self.create_topic().await,
             1 => self.add_partitions().await,
             2 => self.replace_configs().await,
@@ -57,6 +57,7 @@ impl Operator {
             10 | 11 => self.read_times().await,
             12 => self.describe_groups().await,
             13 => self.commit_for_a_new_group().await,
+            14 => self.produce_damaged().await,
             _ => self.delete_group().await,
         }
     }

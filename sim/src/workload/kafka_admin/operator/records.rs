@@ -122,6 +122,22 @@ impl Operator {
         Some(())
     }
 
+    /// A bit flips on the way, behind the fields that the checksum does not cover.
+    pub(super) async fn produce_damaged(&mut self) -> Option<()> {
+        const UNCHECKED_BYTES: usize = 17;
+        let mut request = self.prepare_write(1, None).request;
+        let batch = &mut request.topics[0].partitions[0].batch;
+        let mut damaged = batch.to_vec();
+        damaged[self.context.rng.random_range(UNCHECKED_BYTES..batch.len())] ^=
+            1 << self.context.rng.random_range(0..8);
+        *batch = damaged.into();
+
+        let error = self.call_in_topic(request).await?.topics[0].partitions[0].error;
+        self.expect("success for a damaged batch:", error == ErrorCode::NONE, false);
+        self.context.count("kafka_damaged_batch_refused");
+        Some(())
+    }
+
     async fn produce(&mut self, write: &PreparedWrite, expected: ErrorCode) -> Option<()> {
         let before = self.copies(write);
         let produced = self.call_in_topic(write.request.clone()).await?.topics[0].partitions.remove(0);
