@@ -7,7 +7,7 @@
 //! - A node applies only committed entries, and a committed entry is on the disks of a majority.
 //! - A node that has applied a membership change uses the new membership.
 //!
-//! This file does not depend on the simulation: [`RaftCheck::record_tail_read`] gets the observed states and returns
+//! This file does not depend on the simulation: [`RaftCheck::observe`] gets the observed states and returns
 //! what is wrong.
 
 use seedlog_raft::{Observation, ObservedVote};

@@ -1,7 +1,7 @@
 //! A client that knows the whole cluster gets a response soon after a majority works. It must not keep waiting for a
 //! node that no longer leads.
 //!
-//! This file does not depend on the simulation: [`ResponseTimeCheck::record_tail_read`] gets the observed states and
+//! This file does not depend on the simulation: [`ResponseTimeCheck::observe`] gets the observed states and
 //! returns what is wrong.
 
 use crate::health::Health;

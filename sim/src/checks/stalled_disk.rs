@@ -1,6 +1,6 @@
 //! A leader whose disk finishes no write has a bounded number of records in memory, and transfers leadership.
 //!
-//! This file does not depend on the simulation: [`StalledDiskCheck::record_tail_read`] gets the observed states and
+//! This file does not depend on the simulation: [`StalledDiskCheck::observe`] gets the observed states and
 //! returns what is wrong.
 
 use crate::health::Health;

@@ -58,6 +58,8 @@ pub fn record_tail_read(world: &World, client: u32, place: TopicPartition, call:
         format!("client {client} reads offset {} of term {} in {place} {call}", record.offset, record.term),
     );
     world.tails.insert((client, place), (record.offset + 1, at_ns));
-    world.count("tail_record_read");
+    if let ReadProtocol::Grpc = call.protocol {
+        world.count("tail_record_read");
+    }
     world.history[place].consumed.push(ReadRecord::new(client, &record, at_ns));
 }

@@ -158,6 +158,7 @@ impl Inspector {
         self.expect("the leader", Some(quorum.leader_id), id_of(self.world.leader()?.0));
         let voters: BTreeSet<i32> = quorum.voters.iter().map(|voter| voter.id).collect();
         self.expect("the voters", voters, (1..=plan.nodes).filter_map(id_of).collect());
+        self.world.count("quorum_described");
         Some(())
     }
 

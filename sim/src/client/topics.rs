@@ -103,7 +103,9 @@ async fn expect_end_of_tail(world: World, client: Client, node: u32, place: Topi
         madsim::time::sleep(TAIL_ENDS_WITHIN).await;
     };
     seedlog_runtime::select! {
-        _ = records.next() => {}
+        end = records.next() => if let Some(Err(Error::Server(ApiError::TopicDeleted { .. }))) = end {
+            world.count("tail_ended_by_a_deletion");
+        },
         () = overdue => if world.is_prompt_since(node, opened_ns) {
             let what = format!("node {node} keeps a tail of {place}, {TAIL_ENDS_WITHIN:?} after its deletion");
             world.fail("topics", what);

@@ -4,7 +4,7 @@
 use super::{IncidentContext, ScriptResult, expect_eq, record};
 use crate::side_cluster::{Node, wait_until};
 use crate::spawn::SpawnBoxed as _;
-use madsim::time::sleep;
+use madsim::time::{sleep, timeout};
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use seedlog_runtime::disk::SimDisk;
@@ -23,7 +23,8 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
             let agent = context.world.agent(node.number).ok_or("a node is down")?;
             node.machine().spawn_boxed(async move { agent.leave().await }).await??;
             node.kill();
-            expect_eq("a node that has left is removed", wait_until(|| is_removed(&context, node_id)).await, true)?;
+            let removal = timeout(GRACE / 2, wait_until(|| is_removed(&context, node_id))).await;
+            expect_eq("a node that has left is removed at once", removal.unwrap_or(false), true)?;
         } else {
             kill_and_expect_removal(&context, node).await?;
         }

@@ -10,6 +10,7 @@ const SEVERAL_NODES: u32 = 3;
 /// The rare states that belong to no single workload.
 const RARE_STATES: &[&str] = &[
     "node_inspected",
+    "quorum_described",
     "runs_that_relocate",
     "purge_with_several_topics",
     "woken_by_a_record",

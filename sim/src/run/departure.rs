@@ -1,5 +1,5 @@
-//! At the end of a run, all clients are gone for good, and nobody takes their place. Their members must leave their
-//! groups, idle groups must expire, and no node may keep memory or disk space for them.
+//! At the end of a run, all clients are gone for good, and nobody takes their place. Members with short sessions must
+//! leave their groups, idle groups must expire, and no node may keep memory or disk space for writes.
 
 use crate::client::RECOVERY_TIMEOUT;
 use crate::links::configure;

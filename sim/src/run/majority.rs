@@ -38,7 +38,10 @@ pub(super) async fn demand_progress(
         });
 
         if missing.is_empty() {
-            return world.count("majority_served_alone");
+            if !counts_before.is_empty() {
+                world.count("majority_served_alone");
+            }
+            return;
         }
         if now_ns() > deadline_ns {
             let what =

@@ -9,6 +9,7 @@ use super::retention::Trimming;
 use crate::checks::erased::{self, DeletedRecords};
 use crate::client::*;
 use seedlog_broker::CleanerObstacle;
+use seedlog_client::Topic;
 use seedlog_runtime::clock;
 
 /// The number of the client.
@@ -148,7 +149,7 @@ impl Operator {
     async fn delete_during_an_erasure(&mut self) {
         let world = self.context.world.clone();
         let is_running = || world.leader().is_some_and(|(_, it)| it.node().monitor().erasures().0.running.is_some());
-        self.write_and_delete_topic().await;
+        _ = self.write_and_delete_topic().await;
         let begun = async {
             while !is_running() {
                 madsim::time::sleep(POLL_EVERY).await;
@@ -158,18 +159,19 @@ impl Operator {
             return;
         }
 
-        self.write_and_delete_topic().await;
-        world.count("deletion_during_an_erasure");
+        if self.write_and_delete_topic().await.is_ok() {
+            world.count("deletion_during_an_erasure");
+        }
         if self.context.rng.random_bool(0.5) {
             _ = self.request().await;
         }
     }
 
-    async fn write_and_delete_topic(&mut self) {
+    async fn write_and_delete_topic(&mut self) -> Result<Topic, Error> {
         create_topic(self.context.caller(), SECRETS, TopicChange::default()).await;
         let topic = self.caller.client().topic(SECRETS);
         _ = topic.produce(vec![Record::default()]).await;
-        _ = topic.delete_topic().await;
+        topic.delete_topic().await
     }
 
     async fn set_delay(&mut self, delay_ms: Option<u64>) {

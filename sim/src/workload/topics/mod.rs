@@ -26,7 +26,8 @@ impl Workload for TopicChurn {
     const NAME: &str = "topics";
     const SUMMARY: &str = "deletes and recreates a topic that is in use";
     const WORK: &[&str] = &["topic_deleted", "created_by_a_write"];
-    const RARE_STATES: &[&str] = &["read_by_name", "copied", "kafka_topic_id_unknown", "refused_by_a_deleted_topic"];
+    const RARE_STATES: &[&str] =
+        &["read_by_name", "copied", "kafka_topic_id_unknown", "refused_by_a_deleted_topic", "tail_ended_by_a_deletion"];
     const RUNS_ON_PROCESSES: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<TopicChurn> {
