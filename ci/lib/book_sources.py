@@ -1,7 +1,7 @@
 """Copies the pages of docs/SUMMARY.md, and the files that they link to, into a source directory for mdBook.
 
 The links of a page are written for the repository, and some of them leave docs/. The book gets a copy of each such
-file. A link to a directory becomes text.
+file. A link to a directory becomes text. The results of the benchmarks are folded under the entry "Benchmarks".
 """
 
 import os
@@ -15,7 +15,8 @@ DOCS = ROOT / "docs"
 SUMMARY = DOCS / "SUMMARY.md"
 LINK = re.compile(r"\[(?P<text>[^\[\]]*)\]\((?!\w+:)(?P<file>[^)#\s]+)(?P<fragment>#[^)\s]*)?\)")
 CODE_OR_LINK = re.compile(rf"```.*?```|`[^`]*`|{LINK.pattern}", re.DOTALL)
-PAGES = {SUMMARY} | {(DOCS / link["file"]).resolve() for link in LINK.finditer(SUMMARY.read_text("utf-8"))}
+RESULTS = sorted(DOCS.glob("benchmarks/*.md"))
+PAGES = {SUMMARY, *RESULTS} | {(DOCS / link["file"]).resolve() for link in LINK.finditer(SUMMARY.read_text("utf-8"))}
 SHOWN_BY_BROWSERS = {".png", ".svg", ".json", ".txt"}
 
 
@@ -60,12 +61,20 @@ def copy_page(page, sources):
     place.write_text(CODE_OR_LINK.sub(adapt, page.read_text("utf-8")), "utf-8")
 
 
+def list_results(summary: Path) -> None:
+    entry = "- [Benchmarks](benchmarks.md)\n"
+    titles = {page: page.read_text("utf-8").splitlines()[0].removeprefix("# ") for page in RESULTS}
+    results = "".join(f"  - [{title}]({page.relative_to(DOCS)})\n" for page, title in titles.items())
+    summary.write_text(summary.read_text("utf-8").replace(entry, entry + results), "utf-8")
+
+
 def main(sources):
     unlisted = sorted(str(page.relative_to(DOCS)) for page in DOCS.rglob("*.md") if page not in PAGES)
     if unlisted:
         sys.exit(f"ci/docs: docs/SUMMARY.md does not list {', '.join(unlisted)}")
     for page in [SUMMARY, *sorted(PAGES - {SUMMARY})]:
         copy_page(page, sources)
+    list_results(sources / SUMMARY.name)
 
 
 main(Path(sys.argv[1]))

@@ -20,7 +20,7 @@ class Terminal:
         need("jq")
         self.kafka = kafka
         self.directory = directory
-        (directory / "migration.py").symlink_to(ROOT / "docs/guides/migration.py")
+        (directory / "migration.py").symlink_to(ROOT / "deploy/mirror-maker/migration.py")
         self.programs = self.directory / "bin"
         self.programs.mkdir()
         (self.programs / "seedlog").symlink_to(Path(seedlog.program).resolve())

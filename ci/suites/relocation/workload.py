@@ -1,10 +1,8 @@
-"""A busy topic with a size limit beside an old topic that keeps all records. `ci/bench space` uses it too."""
+"""A busy topic with a size limit beside an old topic that keeps all records."""
 
 import base64
-import itertools
 import os
 import subprocess
-import threading
 
 from fixtures import STABLE_LEADER, SeedlogCluster
 
@@ -44,30 +42,3 @@ class Writer:
     def close(self) -> None:
         self.process.stdin.close()
         assert self.process.wait() == 0, "a writer has failed"
-
-
-class Beside(threading.Thread):
-    """Gives the old topic `share` of all records, and notes the largest size of the log against its aim."""
-
-    def __init__(self, cluster: SeedlogCluster, share: float):
-        super().__init__(daemon=True)
-        self.cluster = cluster
-        self.share = share
-        self.stopping = threading.Event()
-        self.size = 0.0
-        self.writer = Writer(cluster, "old")
-        self.start()
-
-    def run(self) -> None:
-        nodes = itertools.cycle(self.cluster.nodes)
-        while not self.stopping.wait(0.03):
-            log = next(nodes).http("/v1/topics")
-            busy = next(topic for topic in log["topics"] if topic["name"] == "busy")
-            self.writer.write_until(int(busy["partitions"][0]["next_offset"] * self.share / (1 - self.share)))
-            self.size = max(self.size, log["bytes"] / bytes_max(log["live_bytes"]))
-
-    def close(self) -> None:
-        assert self.is_alive()
-        self.stopping.set()
-        self.join()
-        self.writer.close()

@@ -24,8 +24,7 @@ pub struct Config {
     pub prewrite_bytes: u64,
     /// Recovery scans the newest segments up to this size. It always scans the last two segments, and everything from
     /// the last entry that is known to be committed. Older segments are checked when they are read. A scan takes more
-    /// than a second of processor time per GiB, even if the files are in the page cache
-    /// (docs/benchmarks/large-log.md).
+    /// than a second of processor time per GiB, even if the files are in the page cache.
     pub start_check_bytes_max: u64,
     /// The node's memory. Recovery and repair hold up to two whole stores, so recovery refuses a store that takes more
     /// than two fifths of it.

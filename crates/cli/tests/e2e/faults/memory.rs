@@ -1,4 +1,9 @@
-//! A leader's memory must not grow while a follower does not respond. `ci/bench memory` runs this test.
+//! A leader's memory must not grow while a follower does not respond. The test needs root, `ip` and `iptables`, and
+//! writes about 4 GB:
+//!
+//! ```sh
+//! cargo test --release --package seedlog-cli --test e2e -- --ignored --nocapture faults::memory
+//! ```
 
 use crate::fixtures::faults::network::Cut;
 use crate::fixtures::faults::trial::{STEADY, Shape, trial_of};
@@ -21,7 +26,7 @@ fn cut_off_for() -> Duration {
 }
 
 #[test]
-#[ignore = "takes ten minutes: ci/bench memory runs it, as root"]
+#[ignore = "takes ten minutes, and needs root"]
 fn a_leaders_memory_stays_flat_while_a_follower_is_cut_off_under_load() {
     trial_of(&LOAD, |trial| {
         let leader = trial.cluster.leader();
