@@ -120,7 +120,7 @@ fn node_event_kind(rest: &str) -> Option<EventKind> {
         "crashes" | "stopped" => Some(EventKind::Crash),
         "restarts" | "started" | "is" | "continues" | "did" => Some(EventKind::Start),
         "purges" | "removes" | "replaces" => Some(EventKind::Storage),
-        "logs" | "leads" => Some(EventKind::Log),
+        "logs" | "leads" | "reports" => Some(EventKind::Log),
         "has" => Some(EventKind::Fault),
         _ => None,
     }
@@ -150,6 +150,7 @@ mod tests {
             ("fault NetworkStorm { for_ms: 7 }", Subject::World, EventKind::Fault),
             ("node 2 crashes, power loss: None", Subject::Node(2), EventKind::Crash),
             ("node 12 is ready, with 7 records", Subject::Node(12), EventKind::Start),
+            ("node 1 reports that it cannot call the leader", Subject::Node(1), EventKind::Log),
             ("node 1 disk write /data/x at 0 length 7 content 3: Ok(())", Subject::Node(1), EventKind::Disk),
             ("disk sync /data/x at 0 length 0 content 0: Ok(())", Subject::Node(1), EventKind::Disk),
             ("producer 1 calls with 3 records, 7 so far", Subject::Client(1), EventKind::Call),
