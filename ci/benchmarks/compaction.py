@@ -11,8 +11,8 @@ from typing import NamedTuple
 import table
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, run, running, until
 from fixtures.compaction import read_updates, table_of, wait_until_compacted
+from fixtures.probes import metric, process_counter
 from keyed_records import BLOCK_RECORDS, KeyedRecords
-from size.probes import metric, process_counter
 
 MIB = 1 << 20
 TOPIC = "table"

@@ -18,9 +18,9 @@ from collections import Counter
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from differential.batches import batch
-from differential.protocol import DISCONNECTED, ask, succeeded
-from differential.sasl import PLAIN, log_in
+from fixtures.raw.batches import batch
+from fixtures.raw.protocol import DISCONNECTED, ask, succeeded
+from fixtures.raw.sasl import PLAIN, log_in
 
 TOPIC = "greedy"
 PARTITIONS = 100

@@ -12,11 +12,11 @@ from pathlib import Path
 from confluent_kafka import Producer
 
 import table
-from differential.protocol import DISCONNECTED, connect, succeeded
-from differential.sasl import PLAIN, SHA_256, try_login
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, running, until
+from fixtures.accounts import Account
+from fixtures.raw.protocol import DISCONNECTED, connect, succeeded
+from fixtures.raw.sasl import PLAIN, SHA_256, try_login
 from fixtures.topics import unique_name
-from passwords.accounts import Account
 
 METHODS = ["PLAIN", "SCRAM", "Basic"]
 RATIO = "producer's rate, relative to its rate alone"

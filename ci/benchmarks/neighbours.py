@@ -17,7 +17,7 @@ import greedy
 import modest
 import table
 from fixtures import STABLE_LEADER, SeedlogCluster, running, until
-from size.probes import cpu_seconds
+from fixtures.probes import cpu_seconds
 
 P99_RATIO_MAX = 3
 QUOTA_BYTES_PER_S = 10_000_000

@@ -4,8 +4,8 @@ import json
 import statistics
 
 import table
-from applications.drivers import build_go
 from fixtures import STABLE_LEADER, Cluster, KafkaCluster, SeedlogCluster, run
+from fixtures.apps.drivers import build_go
 
 MEMBERS = 100
 PARTITIONS = 300

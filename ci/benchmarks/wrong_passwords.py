@@ -18,8 +18,8 @@ import time
 from base64 import b64encode
 from http import HTTPStatus
 
-from differential.protocol import read_frame
-from differential.sasl import PLAIN, SHA_256, attributes, plain_message
+from fixtures.raw.protocol import read_frame
+from fixtures.raw.sasl import PLAIN, SHA_256, attributes, plain_message
 from fixtures.wire import string
 
 SASL_HANDSHAKE = 17

@@ -1,5 +1,7 @@
 """Options, fixtures and rules that apply to all suites."""
 
+import contextlib
+import ctypes
 import os
 import signal
 
@@ -7,7 +9,11 @@ import pytest
 
 pytest.register_assert_rewrite("fixtures")
 
-from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster  # noqa: E402
+from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster, need, run  # noqa: E402
+from fixtures.apps.process import Process  # noqa: E402
+from fixtures.topics import unique_name  # noqa: E402
+
+CLONE_NEWNET = 0x40000000
 
 
 def pytest_addoption(parser):
@@ -47,3 +53,36 @@ def cluster(request):
     is_kafka = request.config.getoption("broker") == "kafka"
     with KafkaCluster(3) if is_kafka else SeedlogCluster(3, [STABLE_LEADER]) as running:
         yield running
+
+
+@pytest.fixture
+def start(cluster):
+    """A function that starts a process for the rest of the test. Its log is next to those of the nodes."""
+    with contextlib.ExitStack() as processes:
+
+        def start(name: str, command: list) -> Process:
+            process = Process(command, cluster.directory / unique_name(name))
+            processes.callback(process.kill)
+            return process
+
+        yield start
+
+
+@pytest.fixture
+def private_network():
+    """Runs the test, with the threads and processes that it starts, in a new network namespace. Requires root."""
+    need("network")
+    # os.unshare and os.setns require Python 3.12.
+    libc = ctypes.CDLL(None, use_errno=True)
+
+    def check(result: int) -> None:
+        if result != 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+    with open("/proc/thread-self/ns/net") as original:
+        check(libc.unshare(CLONE_NEWNET))
+        try:
+            run("ip", "link", "set", "lo", "up")
+            yield
+        finally:
+            check(libc.setns(original.fileno(), CLONE_NEWNET))

@@ -18,7 +18,7 @@ runs:
     - uses: actions/setup-java@v4
       with: { distribution: temurin, java-version: "17" }
     - uses: actions/setup-go@v5
-      with: { go-version-file: ci/suites/applications/go/go.mod, cache: false }
+      with: { go-version-file: ci/suites/fixtures/apps/go/go.mod, cache: false }
     - uses: actions/setup-node@v4
       with: { node-version: "20" }
     - uses: mamba-org/setup-micromamba@v2

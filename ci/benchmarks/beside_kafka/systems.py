@@ -12,8 +12,8 @@ from pathlib import Path
 from confluent_kafka import KafkaException, TopicPartition
 from confluent_kafka.admin import NewTopic, OffsetSpec
 
-from clients.libraries.admin import Admin, result
 from fixtures import Cluster, KafkaCluster, Node, SeedlogCluster, until
+from fixtures.libraries.admin import Admin, result
 from fixtures.topics import unique_name
 
 from . import jvm, usage

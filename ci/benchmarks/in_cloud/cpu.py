@@ -8,12 +8,12 @@ import struct
 import time
 from collections.abc import Iterable
 
-from beside_kafka.small_batches import batch_of, with_length
 from fixtures import SeedlogCluster, wire
-from size.probes import cpu_seconds
+from fixtures.probes import cpu_seconds
+from fixtures.raw.records import batch
 
 TOPIC = "measured"
-BATCH = batch_of(bytes(1024))
+BATCH = batch(bytes(1024))
 PARTITIONS_PER_WRITE = 100
 BATCHES = 200_000
 SAMPLE_BATCHES = 20_000
@@ -36,7 +36,7 @@ class Connection:
 
     def produce(self, partitions: Iterable[int]) -> None:
         """Appends one batch to each partition."""
-        batches = wire.array(*(struct.pack(">i", partition) + with_length(BATCH) for partition in partitions))
+        batches = wire.array(*(struct.pack(">ii", partition, len(BATCH)) + BATCH for partition in partitions))
         body = struct.pack(">hhi", -1, -1, 30_000) + wire.array(wire.string(TOPIC) + batches)
         self.socket.sendall(wire.frame(wire.Api.PRODUCE, 3, body))
         self.receive()

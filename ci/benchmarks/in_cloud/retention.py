@@ -7,10 +7,10 @@ from beside_kafka.client import KIB, Writer
 from beside_kafka.results import Figures
 from beside_kafka.systems import System
 from fixtures import SeedlogCluster, until
-from size.commits import commit_all
-from size.partitions import chunks, create_topics
-from size.probes import metric
-from size.records import add_producers
+from fixtures.probes import metric
+from fixtures.raw.commits import commit_all
+from fixtures.raw.partitions import chunks, create_topics
+from fixtures.raw.records import add_producers
 
 # 26 MB a second.
 WRITER = Writer(partitions=1, size=64 * KIB, rate=400, linger_ms=0)

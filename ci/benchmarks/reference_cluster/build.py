@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from fixtures import Node, SeedlogCluster
-from size.commits import commit_all
-from size.operations import restart
-from size.partitions import DEFAULT, Offsets, Partition, create_topics
-from size.probes import state_files
-from size.records import FirstWrite, add_producers, batch, produce, produce_all, produce_request
+from fixtures.operations import restart
+from fixtures.probes import state_files
+from fixtures.raw.commits import commit_all
+from fixtures.raw.partitions import DEFAULT, Offsets, Partition, create_topics
+from fixtures.raw.records import FirstWrite, add_producers, batch, produce, produce_all, produce_request
 
 from .live_group import LiveGroup
 from .report import progress

@@ -4,11 +4,11 @@ import tempfile
 from pathlib import Path
 
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, until
-from size.commits import assert_committed, commit_all
-from size.operations import followers, lose_disk, make_leader
-from size.partitions import Partition, list_offsets, trim
-from size.probes import metric, state_files
-from size.records import assert_retries_are_recognized, read_values
+from fixtures.operations import followers, lose_disk, make_leader
+from fixtures.probes import metric, state_files
+from fixtures.raw.commits import assert_committed, commit_all
+from fixtures.raw.partitions import Partition, list_offsets, trim
+from fixtures.raw.records import assert_retries_are_recognized, read_values
 
 from . import live_group
 from .build import BUSY, FLAGS, QUIET_VALUE, FilledCluster

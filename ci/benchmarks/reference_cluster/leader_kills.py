@@ -6,8 +6,8 @@ import confluent_kafka
 
 from fixtures import SeedlogCluster, until
 from fixtures.background import repeating
-from size.partitions import Partition, create_topics, list_offsets
-from size.records import read_values
+from fixtures.raw.partitions import Partition, create_topics, list_offsets
+from fixtures.raw.records import read_values
 
 from .report import progress
 

@@ -4,9 +4,9 @@ import struct
 from concurrent.futures import ThreadPoolExecutor
 
 from fixtures import Node, until, wire
-from size.commits import commit_request
-from size.connection import TIMEOUT_MS, Request, call, call_all, checked
-from size.partitions import Partition, by_topic, results
+from fixtures.raw.commits import commit_request
+from fixtures.raw.connection import TIMEOUT_MS, Request, call, call_all, checked
+from fixtures.raw.partitions import Partition, by_topic, results
 
 NAME = "live"
 # The longest session. It outlasts the time between two calls of `commit`.

@@ -9,11 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from kafka.errors import KafkaError
 
 from fixtures import Node, until
-from size.connection import Connection, Request, call_all
-from size.operations import followers
-from size.partitions import list_offsets
-from size.probes import anonymous_bytes, cpu_seconds, metric, metrics_text, state_files
-from size.records import batch, fetch_request, fetched_records, produce
+from fixtures.operations import followers
+from fixtures.probes import anonymous_bytes, cpu_seconds, metric, metrics_text, state_files
+from fixtures.raw.connection import Connection, Request, call_all
+from fixtures.raw.partitions import list_offsets
+from fixtures.raw.records import batch, fetch_request, fetched_records, produce
 
 from .build import BUSY, FilledCluster, Position
 from .report import BUSY_READ, PAUSE, QUIET_READ, Figures, progress

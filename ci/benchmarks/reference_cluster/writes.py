@@ -4,7 +4,7 @@ import json
 import os
 
 from fixtures import SeedlogCluster
-from size.probes import metric, state_files
+from fixtures.probes import metric, state_files
 
 from .report import P99, THROUGHPUT, Figures, progress
 from .shape import BATCH_RECORDS, RECORD_BYTES

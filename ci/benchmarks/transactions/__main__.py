@@ -13,9 +13,9 @@ from confluent_kafka.admin import NewTopic
 
 import table
 from beside_kafka.jvm import broker_command
-from clients.libraries.admin import Admin, result
 from fixtures import STABLE_LEADER, Cluster, KafkaCluster, SeedlogCluster, run
 from fixtures.java import class_path, compile_java, java_command
+from fixtures.libraries.admin import Admin, result
 from fixtures.topics import unique_name
 
 HERE = Path(__file__).parent

@@ -3,8 +3,8 @@
 import contextlib
 from collections.abc import Callable
 
-from applications.waiting import eventually, wait_for_growth
 from fixtures import Cluster
+from fixtures.apps.waiting import eventually, wait_for_growth
 from fixtures.background import repeating
 
 WRITE_INTERVAL = 0.25

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from applications.failover import leader_killed_under_load
-from applications.process import Process
-from applications.reference_client import ReferenceClient
-from applications.waiting import PATIENCE, eventually, eventually_equal
 from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.apps.process import Process
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import PATIENCE, eventually, eventually_equal
 from fixtures.compaction import read_updates, table_of, wait_until_compacted
 from fixtures.java import class_path, compile_java, java_command
 from fixtures.lines import assert_same_lines

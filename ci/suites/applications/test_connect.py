@@ -1,8 +1,8 @@
 """Kafka Connect in distributed mode. A source connector copies a topic, and a sink connector prints the copy."""
 
-from applications.connect import Worker, source
 from applications.failover import leader_killed_under_load
-from applications.waiting import eventually, eventually_equal
+from fixtures.apps.connect import Worker, source
+from fixtures.apps.waiting import eventually, eventually_equal
 
 SINK = {
     "connector.class": "PrintingSink",

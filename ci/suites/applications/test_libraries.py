@@ -2,9 +2,9 @@
 
 import pytest
 
-from applications.drivers import FRANZ_GO, KAFKA_GO, LIBRARIES, SARAMA, Driver, consumed, go
 from applications.failover import WRITE_INTERVAL, leader_killed_under_load
-from applications.waiting import eventually, eventually_equal, wait_for_growth
+from fixtures.apps.drivers import FRANZ_GO, KAFKA_GO, LIBRARIES, SARAMA, Driver, consumed, go
+from fixtures.apps.waiting import eventually, eventually_equal, wait_for_growth
 from fixtures.background import repeating
 from fixtures.groups.consumers import SEEDLOG, SEEDLOG_COOPERATIVE
 from fixtures.lines import documented_example

@@ -6,9 +6,9 @@ import itertools
 import pytest
 
 from applications.failover import leader_killed_under_load
-from applications.reference_client import Record, ReferenceClient
-from applications.waiting import eventually, eventually_equal
 from fixtures import KafkaCluster
+from fixtures.apps.reference_client import Record, ReferenceClient
+from fixtures.apps.waiting import eventually, eventually_equal
 from fixtures.java import class_path, java_command
 
 SETTINGS = """

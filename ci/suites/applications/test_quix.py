@@ -1,9 +1,9 @@
 """Quix Streams, a stream processor for Python."""
 
-from applications.drivers import build_quix
 from applications.failover import leader_killed_under_load
-from applications.waiting import eventually
-from applications.workloads import WindowedCount, WordCount, check_all, write_all
+from fixtures.apps.drivers import build_quix
+from fixtures.apps.waiting import eventually
+from fixtures.apps.workloads import WindowedCount, WordCount, check_all, write_all
 
 
 def test_results_are_exact_after_a_killed_leader_and_a_restart_with_empty_state(cluster, client, start, tmp_path):

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from applications.failover import leader_killed_under_load
-from applications.waiting import eventually
-from applications.workloads import ForeignKeyJoin, VersionedJoin, WindowedCount, WordCount, check_all, write_all
+from fixtures.apps.waiting import eventually
+from fixtures.apps.workloads import ForeignKeyJoin, VersionedJoin, WindowedCount, WordCount, check_all, write_all
 from fixtures.java import class_path, compile_java, java_command
 
 SOURCE = Path(__file__).parent / "java/StreamsApplication.java"

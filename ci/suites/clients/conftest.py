@@ -5,9 +5,9 @@ from collections.abc import Mapping
 
 import pytest
 
-from clients.libraries import aio, confluent, kafka_python
-from clients.libraries.admin import Admin
 from fixtures import need
+from fixtures.libraries import aio, confluent, kafka_python
+from fixtures.libraries.admin import Admin
 from fixtures.topics import create_topic
 
 

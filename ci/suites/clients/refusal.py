@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from clients.libraries.common import SECONDS_MAX
+from fixtures.libraries.common import SECONDS_MAX
 
 
 @contextlib.contextmanager

@@ -9,9 +9,9 @@ from aiokafka.admin.config_resource import ConfigResource as AioConfigResource
 from confluent_kafka import KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import ConfigResource, NewPartitions, NewTopic
 
-from clients.libraries import aio, confluent, native
-from clients.libraries.admin import result
-from clients.libraries.common import SECONDS_MAX, Record
+from fixtures.libraries import aio, confluent, native
+from fixtures.libraries.admin import result
+from fixtures.libraries.common import SECONDS_MAX, Record
 from fixtures.topics import describe_topic, unique_name
 
 SETTINGS = {"retention.ms": "86400000", "cleanup.policy": "compact,delete"}

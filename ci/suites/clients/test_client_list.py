@@ -10,8 +10,8 @@ import pytest
 from confluent_kafka import Producer
 
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, until
+from fixtures.probes import metric, metrics_text
 from fixtures.wire import Api, array, frame
-from size.probes import metric, metrics_text
 
 
 @pytest.fixture(scope="module")

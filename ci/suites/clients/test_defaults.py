@@ -6,9 +6,9 @@ import subprocess
 import pytest
 from confluent_kafka import KafkaException
 
-from clients.libraries import confluent, native
-from clients.libraries.common import Record
 from fixtures import SeedlogCluster, until
+from fixtures.libraries import confluent, native
+from fixtures.libraries.common import Record
 
 
 @pytest.fixture

@@ -5,12 +5,12 @@ import json
 import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, TopicPartition
 
-from clients.libraries import confluent
-from clients.libraries.admin import result
-from clients.libraries.common import Record
 from fixtures import STABLE_LEADER, SeedlogCluster
 from fixtures.groups.consumers import EAGER
 from fixtures.groups.scenarios import check_member_failures
+from fixtures.libraries import confluent
+from fixtures.libraries.admin import result
+from fixtures.libraries.common import Record
 from fixtures.topics import unique_name
 
 

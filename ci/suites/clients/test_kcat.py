@@ -6,10 +6,10 @@ import subprocess
 
 import pytest
 
-from clients.libraries import native
-from clients.libraries.common import SECONDS_MAX, Record
-from clients.libraries.kcat import kcat
 from fixtures import free_port, running
+from fixtures.libraries import native
+from fixtures.libraries.common import SECONDS_MAX, Record
+from fixtures.libraries.kcat import kcat
 from fixtures.topics import CODECS, stored_codecs
 
 REPEATED_HEADERS = (("h", b"1"), ("h", b"2"))

@@ -2,10 +2,10 @@
 
 import pytest
 
-from clients.libraries import confluent, native
-from clients.libraries.common import Record
 from fixtures import SeedlogCluster
 from fixtures.compaction import wait_until_compacted
+from fixtures.libraries import confluent, native
+from fixtures.libraries.common import Record
 
 ONE_BATCH = confluent.compressed("gzip") | {
     "linger.ms": 30_000,

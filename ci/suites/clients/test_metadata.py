@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from clients.libraries.common import SECONDS_MAX
-from clients.libraries.kcat import kcat
 from fixtures import until, wire
+from fixtures.libraries.common import SECONDS_MAX
+from fixtures.libraries.kcat import kcat
 from fixtures.topics import unique_name
 
 

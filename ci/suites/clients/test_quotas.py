@@ -12,11 +12,11 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from clients.libraries.common import Record
-from differential import batches
-from differential.protocol import Exchange, ask, connect
 from fixtures import SeedlogCluster, running, until
-from size.probes import metric
+from fixtures.libraries.common import Record
+from fixtures.probes import metric
+from fixtures.raw import batches
+from fixtures.raw.protocol import Exchange, ask, connect
 
 BYTES_PER_S = 20_000
 BURST_SECONDS = 10

@@ -2,8 +2,8 @@
 
 import pytest
 
-from clients.libraries import aio, confluent, kafka_python, native
-from clients.libraries.common import Record
+from fixtures.libraries import aio, confluent, kafka_python, native
+from fixtures.libraries.common import Record
 from fixtures.topics import CODECS, create_topic, describe_topic, stored_codecs, unique_name
 
 # A client sends a batch uncompressed if that is shorter. With this header, each record shrinks.

@@ -2,9 +2,9 @@
 
 import pytest
 
-from clients.libraries import aio, confluent, kafka_python
-from clients.libraries.common import Record
 from clients.refusal import refused
+from fixtures.libraries import aio, confluent, kafka_python
+from fixtures.libraries.common import Record
 
 
 def test_sasl_without_passwords_is_refused_with_the_reason_in_the_error(cluster):

@@ -4,10 +4,10 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from kafka.errors import InvalidReplicationAssignmentError
 
-from differential.protocol import ask, connect, error_codes, succeeded
 from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.operations import followers
+from fixtures.raw.protocol import ask, connect, error_codes, succeeded
 from fixtures.topics import unique_name
-from size.operations import followers
 
 
 def create(admin, *arguments, **options):

@@ -5,9 +5,9 @@ from struct import pack, unpack_from
 
 import pytest
 
-from clients.libraries import native
-from clients.libraries.common import Record
 from fixtures import SeedlogCluster, until
+from fixtures.libraries import native
+from fixtures.libraries.common import Record
 from fixtures.topics import describe_topic, unique_name
 from fixtures.wire import Api, after, array, request, string
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from clients.libraries import confluent
-from clients.libraries.admin import Admin, result
-from clients.libraries.common import SECONDS_MAX, Record
-from clients.libraries.kcat import kcat
 from clients.refusal import refused
 from fixtures import SeedlogCluster
+from fixtures.libraries import confluent
+from fixtures.libraries.admin import Admin, result
+from fixtures.libraries.common import SECONDS_MAX, Record
+from fixtures.libraries.kcat import kcat
 
 NOT_AUTHORIZED = "(?i)authorization.?failed"
 TRANSACTIONAL_ID_NOT_AUTHORIZED = "(?i)transactional.?id.?authorization.?failed"

@@ -6,10 +6,10 @@ import pytest
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-from clients.libraries import confluent, native
-from clients.libraries.admin import Admin
-from clients.libraries.common import Record
 from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.libraries import confluent, native
+from fixtures.libraries.admin import Admin
+from fixtures.libraries.common import Record
 
 TUNING = {
     "compression.type": "lz4",

@@ -3,10 +3,10 @@
 import pytest
 from confluent_kafka import TopicPartition
 
-from clients.libraries import confluent, native
-from clients.libraries.common import SECONDS_MAX, Record
 from clients.refusal import refused
 from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.libraries import confluent, native
+from fixtures.libraries.common import SECONDS_MAX, Record
 from fixtures.topics import create_topic, unique_name
 
 FENCED = "(?i)fenced"

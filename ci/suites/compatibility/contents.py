@@ -6,8 +6,8 @@ import json
 from confluent_kafka import OFFSET_BEGINNING, Consumer, ConsumerGroupTopicPartitions, KafkaError, TopicPartition
 from confluent_kafka import admin as kafka
 
-from clients.libraries import confluent
 from fixtures import SeedlogCluster
+from fixtures.libraries import confluent
 
 SECONDS_MAX = 60
 

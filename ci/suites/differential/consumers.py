@@ -9,13 +9,13 @@ import aiokafka
 import confluent_kafka
 import kafka
 
-from applications.drivers import LIBRARIES, Library
-from applications.process import Process
-from clients.libraries import aio, confluent, kafka_python
-from clients.libraries.kcat import kcat
 from fixtures import need, until
+from fixtures.apps.drivers import LIBRARIES, Library
+from fixtures.apps.process import Process
 from fixtures.compaction import UPDATE_FORMAT, Update, parse_updates
 from fixtures.java import class_path, compile_java, java_command
+from fixtures.libraries import aio, confluent, kafka_python
+from fixtures.libraries.kcat import kcat
 from fixtures.topics import unique_name
 
 from .history import LAST_OFFSET, START_OFFSETS

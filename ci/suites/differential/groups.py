@@ -4,8 +4,8 @@ from kafka.errors import RebalanceInProgressError
 from kafka.protocol.consumer.metadata import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 
 from fixtures import until
+from fixtures.raw.protocol import Exchange, build
 
-from .protocol import Exchange, build
 from .run import Run
 
 # No member times out during a case.

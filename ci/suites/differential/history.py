@@ -5,9 +5,9 @@ import random
 from dataclasses import dataclass
 
 from fixtures import until
+from fixtures.raw.batches import BASE_TIME, Record, batch, decode
+from fixtures.raw.fields import position
 
-from .batches import BASE_TIME, Record, batch, decode
-from .logs import position
 from .system import System
 
 LAG_MS = 500

@@ -1,7 +1,9 @@
 """What a consumer makes of Fetch responses. Unlike the responses, this does not depend on markers."""
 
-from .batches import CONTROL, TRANSACTIONAL, decode
-from .logs import fetch_request, position
+from fixtures.raw.batches import CONTROL, TRANSACTIONAL, decode
+from fixtures.raw.fields import position
+
+from .logs import fetch_request
 from .run import Run
 
 READ_UNCOMMITTED = 0

@@ -2,7 +2,9 @@
 
 import uuid
 
-from .batches import BASE_TIME, Record, batch
+from fixtures.raw.batches import BASE_TIME, Record, batch
+from fixtures.raw.fields import metadata_request, position
+
 from .run import Run
 from .system import TOPIC_RESOURCE
 
@@ -46,10 +48,6 @@ def delete_topic(run: Run) -> None:
     run.system.settle()
 
 
-def metadata_request(*names: str, create: bool = False) -> dict:
-    return {"topics": [{"name": name} for name in names], "allow_auto_topic_creation": create}
-
-
 def topic_id(run: Run) -> uuid.UUID:
     return run.system.call("Metadata", **metadata_request(run.topic))["topics"][0].get("topic_id")
 
@@ -62,10 +60,6 @@ def list_offsets_request(topic: str, timestamp: int, partition: int = 0, **field
 def offset_at(run: Run, timestamp: int) -> int:
     response = run.system.call("ListOffsets", **list_offsets_request(run.topic, timestamp))
     return response["topics"][0]["partitions"][0]["offset"]
-
-
-def position(offset: int = 0, partition: int = 0, **fields) -> dict:
-    return {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20, **fields}
 
 
 def fetch_request(run: Run, *positions: dict) -> dict:

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 
 from kafka.errors import for_code
 
-from . import batches
+from fixtures.raw import batches
+
 from .system import System
 
 CASE_PREFIX = re.compile(r"case\d+-")

@@ -3,8 +3,9 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from .acls import Operation, Pattern, Resource, Right, on_cluster
-from .protocol import succeeded
+from fixtures.raw.acls import Operation, Pattern, Resource, Right, on_cluster
+from fixtures.raw.protocol import succeeded
+
 from .run import Run
 from .secured import SPARE_USERS
 

@@ -3,9 +3,9 @@
 import socket
 
 from fixtures import Node
+from fixtures.raw.protocol import Exchange
 
 from .normalizer import Normalizer
-from .protocol import Exchange
 from .system import System
 
 CHANGES_METADATA = {

@@ -4,10 +4,10 @@ import socket
 from collections.abc import Mapping
 
 from fixtures import Cluster, KafkaCluster, Node
+from fixtures.raw.acls import ANY_ACL
+from fixtures.raw.protocol import ask, connect, succeeded
+from fixtures.raw.sasl import MECHANISMS, PLAIN, SHA_256, SHA_512, credential, log_in, try_login
 
-from .acls import ANY_ACL
-from .protocol import ask, connect, succeeded
-from .sasl import MECHANISMS, PLAIN, SHA_256, SHA_512, credential, log_in, try_login
 from .system import System
 
 PASSWORD = "the-password-of-all-users"

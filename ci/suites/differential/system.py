@@ -4,8 +4,7 @@ import itertools
 import socket
 
 from fixtures import Cluster, KafkaCluster, Node, until
-
-from .protocol import Exchange, connect, succeeded, version_ranges
+from fixtures.raw.protocol import Exchange, connect, succeeded, version_ranges
 
 TOPIC_RESOURCE = 2
 TRANSACTION_KEY = 1

@@ -4,7 +4,7 @@ import functools
 
 import pytest
 
-from applications.drivers import KAFKAJS
+from fixtures.apps.drivers import KAFKAJS
 from fixtures.topics import CODECS
 
 from .consumers import CONSUMERS, decoded

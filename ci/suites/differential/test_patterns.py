@@ -9,9 +9,9 @@ import pytest
 
 from fixtures import SeedlogCluster, run
 from fixtures.java import class_path, compile_java, java_command
+from fixtures.raw.protocol import TIMEOUT_MS, succeeded
 
 from . import patterns
-from .protocol import TIMEOUT_MS, succeeded
 from .system import BARRIER_TOPIC, System, announced_versions
 
 REFUSED = {"(refused)"}

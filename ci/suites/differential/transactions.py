@@ -3,8 +3,9 @@
 from collections import Counter
 
 from fixtures import until
+from fixtures.raw.batches import TRANSACTIONAL, Record, batch
+from fixtures.raw.fields import add_partitions_request
 
-from .batches import TRANSACTIONAL, Record, batch
 from .groups import offsets
 from .logs import produce_request
 from .run import Run
@@ -19,11 +20,6 @@ FINAL_STATES = {"Empty", "CompleteCommit", "CompleteAbort"}
 
 def init_request(run: Run, name: str = "writer", **fields) -> dict:
     return {"transactional_id": run.name(name), "transaction_timeout_ms": TIMEOUT_MS, **fields}
-
-
-def add_partitions_request(identity: dict, topics: dict[str, list[int]]) -> dict:
-    fields = identity | {"topics": [{"name": name, "partitions": indexes} for name, indexes in topics.items()]}
-    return {f"v3_and_below_{name}": value for name, value in fields.items()}
 
 
 class Producer:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from applications.drivers import build_go
 from fixtures import SeedlogCluster
+from fixtures.apps.drivers import build_go
 from fixtures.groups.consumers import CONFLUENT_CONSUMER_PROTOCOL, CONFLUENT_COOPERATIVE, LIBRARIES, Consumer, program
 from fixtures.groups.scenarios import check_leader_failures, check_member_failures, check_rolling_deploy
 from fixtures.java import class_path, compile_java, java_command

@@ -1,7 +1,5 @@
 """Which node serves a consumer: followers serve replays and their own rack, and only while they keep up."""
 
-# ruff: noqa: F811 (the tests request the imported fixture `start` by its name)
-
 import contextlib
 import functools
 import http.client
@@ -9,20 +7,19 @@ import time
 
 import pytest
 
-from applications.conftest import start  # noqa: F401 (a fixture)
-from applications.drivers import build_go
-from differential.protocol import DISCONNECTED, ask, connect
 from fixtures import STABLE_LEADER, SeedlogCluster, run, until
+from fixtures.apps.drivers import build_go
+from fixtures.apps.programs import SESSION_MS, consumed_offsets, java
 from fixtures.background import repeating
 from fixtures.groups.consumers import PYTHON_MEMBER
+from fixtures.libraries.consumers import PATIENCE
+from fixtures.operations import followers
+from fixtures.raw.partitions import Partition
+from fixtures.raw.protocol import DISCONNECTED, ask, connect
+from fixtures.raw.records import batch, produce, produce_all, produce_request
 from fixtures.seedlog_cluster import reports_ready
 from fixtures.topics import create_topic
-from size.consumers import PATIENCE
-from size.operations import followers
-from size.partitions import Partition
-from size.programs import SESSION_MS, consumed_offsets, java
-from size.records import batch, produce, produce_all, produce_request
-from size.traffic import Traffic
+from fixtures.traffic import Traffic
 
 BACKLOG_RECORDS = 64
 

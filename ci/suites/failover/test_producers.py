@@ -2,9 +2,9 @@
 
 import pytest
 
-from failover.outages import cut_off_from_all, cut_off_from_the_nodes, killed, leads, paused
 from failover.producers import PARTITIONS, TOPIC, Producer
 from fixtures import SeedlogCluster, run, until
+from fixtures.outages import cut_off_from_all, cut_off_from_the_nodes, killed, leads, paused
 
 # The clients in pure Python are much slower.
 RECORDS = {"confluent-kafka": 900_000, "kafka-python": 50_000, "aiokafka": 50_000}

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from applications.drivers import go
 from fixtures import TARGET
+from fixtures.apps.drivers import go
 
 PARTS = tomllib.loads(Path(__file__).with_name("tests.toml").read_text())
 

@@ -1,10 +1,9 @@
 import pytest
 
-from applications.conftest import start  # noqa: F401 (a fixture)
 from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster
 from migration.terminal import Terminal
 
-pytest.register_assert_rewrite("migration.mirror", "transactions.bank", "transactions.client")
+pytest.register_assert_rewrite("migration.mirror")
 
 
 @pytest.fixture(scope="session")

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
-from applications.waiting import PATIENCE, eventually
 from fixtures import Cluster, SeedlogCluster, running
+from fixtures.apps.waiting import PATIENCE, eventually
 
 
 class Mirror:

@@ -5,9 +5,9 @@ import time
 
 from confluent_kafka import Consumer, Producer
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import PATIENCE, eventually
 from fixtures import until
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import PATIENCE, eventually
 from fixtures.background import repeating
 
 TOPIC = "shop.orders"

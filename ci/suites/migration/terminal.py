@@ -9,8 +9,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from applications.waiting import PATIENCE
 from fixtures import ROOT, KafkaCluster, SeedlogCluster, need, run, running, until
+from fixtures.apps.waiting import PATIENCE
 from fixtures.java import class_path, java_command
 from fixtures.pages import Block, section
 

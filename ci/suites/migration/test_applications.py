@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from applications.connect import Worker
-from applications.waiting import eventually
 from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster
+from fixtures.apps.connect import Worker
+from fixtures.apps.waiting import eventually
 from fixtures.java import class_path, compile_java, java_command
 from fixtures.lines import assert_same_lines
+from fixtures.pipelines.bank import ACCOUNTS, BALANCES, STREAMS, Bank
+from fixtures.pipelines.client import Client
+from fixtures.pipelines.events import Events
 from migration.mirror import Mirror
-from transactions.bank import ACCOUNTS, BALANCES, STREAMS, Bank
-from transactions.client import Client
-from transactions.events import Events
 
 FLINK_JOB = Path(__file__).parents[1] / "transactions/java/FlinkJob.java"
 

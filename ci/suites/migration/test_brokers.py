@@ -5,9 +5,9 @@ import shlex
 
 import pytest
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import eventually
 from fixtures import KafkaCluster, SeedlogCluster, running
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import eventually
 from fixtures.java import class_path, java_command
 from migration.mirror import Mirror
 

@@ -5,9 +5,9 @@ import uuid
 import pytest
 from confluent_kafka import Producer, TopicPartition
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import PATIENCE
 from fixtures import KafkaCluster, SeedlogCluster
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import PATIENCE
 from migration.shop import TIMESTAMP, recreate_topic, write
 from migration.terminal import Terminal
 

@@ -7,9 +7,9 @@ import pytest
 from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import NewTopic
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import PATIENCE, eventually, wait_for_growth
 from fixtures import STABLE_LEADER, Cluster, KafkaCluster, SeedlogCluster
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import PATIENCE, eventually, wait_for_growth
 from fixtures.background import repeating
 from migration.clusters import ZooKeeperKafkaCluster, is_fully_replicated
 from migration.mirror import Mirror, assert_same_topic, read_committed

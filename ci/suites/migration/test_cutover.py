@@ -11,9 +11,9 @@ import urllib.request
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import PATIENCE, eventually, eventually_equal
 from fixtures import KafkaCluster, SeedlogCluster, free_port, until
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import PATIENCE, eventually, eventually_equal
 from fixtures.background import repeating
 from fixtures.topics import unique_name
 from migration.mirror import Mirror, assert_same_topic, read_committed

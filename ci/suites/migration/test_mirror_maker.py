@@ -2,9 +2,9 @@
 
 from confluent_kafka import OFFSET_END, TopicPartition
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import eventually, eventually_equal
 from fixtures import KafkaCluster, SeedlogCluster
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import eventually, eventually_equal
 from fixtures.pages import Page
 from migration.shop import PARTITIONS, TOPIC, Group, Shop, abort_a_transaction, recreate_topic, write
 from migration.terminal import Terminal

@@ -3,7 +3,7 @@
 import re
 import urllib.request
 
-from applications.reference_client import ReferenceClient
+from fixtures.apps.reference_client import ReferenceClient
 from fixtures.pages import Page, section
 
 PAGE = "guides/kafka-operators.md"

@@ -7,9 +7,9 @@ import signal
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import eventually
 from fixtures import KafkaCluster, SeedlogCluster, run
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import eventually
 from fixtures.java import class_path, java_command
 from migration.mirror import Mirror
 

@@ -15,9 +15,9 @@ from confluent_kafka.admin import (
     UserScramCredentialUpsertion,
 )
 
-from applications.reference_client import ReferenceClient
-from applications.waiting import eventually_equal
 from fixtures import STABLE_LEADER, SeedlogCluster
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.apps.waiting import eventually_equal
 from fixtures.pages import Page
 from migration.clusters import PASSWORD, SecuredKafka
 from migration.mirror import Mirror

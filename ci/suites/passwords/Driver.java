@@ -13,7 +13,7 @@ import org.apache.kafka.common.security.scram.ScramLoginModule;
 import org.apache.kafka.common.serialization.*;
 import sun.misc.Signal;
 
-/** The commands `produce` and `consume` of ../applications/drivers.py, with a login and without compression. */
+/** The commands `produce` and `consume` of ../fixtures/apps/drivers.py, with a login and without compression. */
 public class Driver {
     public record Consumed(int partition, long offset, String key, String value) {}
 

@@ -4,12 +4,11 @@ import contextlib
 
 import pytest
 
-from applications.conftest import start  # noqa: F401 (a fixture)
-from applications.reference_client import ReferenceClient
-from clients.libraries import confluent
 from fixtures import STABLE_LEADER, SeedlogCluster
+from fixtures.accounts import Account
+from fixtures.apps.reference_client import ReferenceClient
+from fixtures.libraries import confluent
 from fixtures.topics import unique_name
-from passwords.accounts import Account
 
 
 @pytest.fixture(scope="module")

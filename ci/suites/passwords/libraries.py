@@ -1,4 +1,4 @@
-"""The eight clients. Each has a driver with the commands `produce` and `consume` of ../applications/drivers.py."""
+"""The eight clients. Each has a driver with the commands `produce` and `consume` of ../fixtures/apps/drivers.py."""
 
 import re
 import sys
@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from applications.drivers import FRANZ_GO, KAFKAJS, SARAMA, Driver, Library, consumed
-from applications.process import Process
 from fixtures import need, until
+from fixtures.accounts import Account
+from fixtures.apps.drivers import FRANZ_GO, KAFKAJS, SARAMA, Driver, Library, consumed
+from fixtures.apps.process import Process
 from fixtures.java import class_path, compile_java, java_command
-from passwords.accounts import Account
 
 HERE = Path(__file__).parent
 SECONDS_MAX = 120

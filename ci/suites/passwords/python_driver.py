@@ -1,4 +1,4 @@
-"""The commands `produce` and `consume` of ../applications/drivers.py, with a login and without compression.
+"""The commands `produce` and `consume` of ../fixtures/apps/drivers.py, with a login and without compression.
 
 An additional first argument names kcat or one of the three Python libraries.
 """

@@ -4,9 +4,9 @@ import itertools
 
 import pytest
 
-from differential.sasl import MECHANISMS
 from fixtures import until
 from fixtures.background import repeating
+from fixtures.raw.sasl import MECHANISMS
 from passwords.libraries import LIBRARIES, LOGIN_REFUSED, NOT_AUTHORIZED, driver_with_login, logged, wait_for_records
 
 pytestmark = pytest.mark.nightly

@@ -6,10 +6,10 @@ import json
 import pytest
 from kafka.errors import PolicyViolationError, TopicAuthorizationFailedError
 
-from differential.acls import ANY_ACL, Pattern, on_topic
-from differential.logs import metadata_request
-from differential.protocol import ask, connect, error_codes, succeeded
-from differential.sasl import MECHANISMS, SHA_256, SHA_512, credential, log_in
+from fixtures.raw.acls import ANY_ACL, Pattern, on_topic
+from fixtures.raw.fields import metadata_request
+from fixtures.raw.protocol import ask, connect, error_codes, succeeded
+from fixtures.raw.sasl import MECHANISMS, SHA_256, SHA_512, credential, log_in
 
 pytestmark = pytest.mark.nightly
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from differential.sasl import MECHANISMS
+from fixtures.raw.sasl import MECHANISMS
 from passwords.libraries import KCAT, LOGIN_REFUSED, driver_with_login, parameters, wait_for_error, wait_for_records
 
 pytestmark = [

@@ -2,7 +2,7 @@
 
 import pytest
 
-from differential.sasl import SHA_512
+from fixtures.raw.sasl import SHA_512
 from passwords.libraries import NOT_AUTHORIZED, driver_with_login, parameters, wait_for_error
 
 

@@ -6,11 +6,11 @@ import urllib.request
 
 import pytest
 
-from clients.libraries import confluent
-from clients.libraries.common import Record
-from differential.protocol import DISCONNECTED, ask, connect
-from differential.sasl import MECHANISMS
 from fixtures import SeedlogCluster
+from fixtures.libraries import confluent
+from fixtures.libraries.common import Record
+from fixtures.raw.protocol import DISCONNECTED, ask, connect
+from fixtures.raw.sasl import MECHANISMS
 
 HTTP_2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 GOAWAY_FOR_INADEQUATE_SECURITY = bytes([0, 0, 8, 7, *[0] * 12, 12])

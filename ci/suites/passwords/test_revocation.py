@@ -5,10 +5,10 @@ import itertools
 
 import pytest
 
-from applications.drivers import consumed
-from differential.logs import position
-from differential.protocol import DISCONNECTED, Exchange, ask, connect, succeeded
-from differential.sasl import MECHANISMS, SHA_256, log_in
+from fixtures.apps.drivers import consumed
+from fixtures.raw.fields import position
+from fixtures.raw.protocol import DISCONNECTED, Exchange, ask, connect, succeeded
+from fixtures.raw.sasl import MECHANISMS, SHA_256, log_in
 from passwords.libraries import (
     CONFLUENT,
     LOGIN_REFUSED,

@@ -10,13 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from kafka.errors import GroupMaxSizeReachedError, NotEnoughReplicasError
 
-from differential.batches import batch
-from differential.protocol import ask, connect, error_codes
-from differential.sasl import SHA_256, log_in
 from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.accounts import Account
+from fixtures.probes import metric
+from fixtures.raw.batches import batch
+from fixtures.raw.protocol import ask, connect, error_codes
+from fixtures.raw.sasl import SHA_256, log_in
 from fixtures.topics import unique_name
-from passwords.accounts import Account
-from size.probes import metric
 
 
 @pytest.fixture(scope="module")

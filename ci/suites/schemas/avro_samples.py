@@ -12,8 +12,8 @@ from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegis
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
+from fixtures.orders import serializer_settings
 from schemas.samples import Sample, integer, real, text
-from web.orders import serializer_settings
 
 # A value as the serializer takes it, and as seedlog shows it.
 Value = tuple[object, object]

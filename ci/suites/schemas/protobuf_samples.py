@@ -9,8 +9,8 @@ from google.protobuf import json_format, message_factory
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
+from fixtures.orders import compile_protos, serializer_settings
 from schemas.samples import Sample, integer, real, text
-from web.orders import compile_protos, serializer_settings
 
 MAP_KEYS = "int32 int64 uint32 uint64 sint32 sint64 fixed32 fixed64 sfixed32 sfixed64 bool string".split()
 SCALARS = [*MAP_KEYS, "float", "double", "bytes"]

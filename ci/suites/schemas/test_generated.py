@@ -15,11 +15,11 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 from fixtures import SeedlogCluster
+from fixtures.orders import serializer_settings
 from fixtures.registry import schema_registry
 from schemas.avro_samples import avro_sample
 from schemas.protobuf_samples import protobuf_sample
 from schemas.samples import Sample, as_float32, integer, real, text
-from web.orders import serializer_settings
 
 SEED = int(os.environ.get("SEED", 0))
 SCHEMAS = int(os.environ.get("SCHEMAS", 1000))

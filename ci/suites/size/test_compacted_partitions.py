@@ -4,13 +4,13 @@ import time
 
 import pytest
 
-from differential.batches import Record, batch
 from fixtures import STABLE_LEADER, SeedlogCluster, until
 from fixtures.compaction import Update, count_dirty_partitions, read_updates, wait_until_compacted
 from fixtures.lines import assert_same_lines
-from size.operations import restart
-from size.partitions import Partition
-from size.records import produce
+from fixtures.operations import restart
+from fixtures.raw.batches import Record, batch
+from fixtures.raw.partitions import Partition
+from fixtures.raw.records import produce
 
 TOPIC = "changelog"
 PARTITIONS = [Partition(TOPIC, number) for number in range(1000)]

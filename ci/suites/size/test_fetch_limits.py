@@ -3,10 +3,10 @@
 from confluent_kafka import Producer
 
 from fixtures import STABLE_LEADER, SeedlogCluster
-from size.connection import Request, call
-from size.partitions import create_topics
-from size.probes import bytes_read
-from size.records import batch, fetched_records, produce
+from fixtures.probes import bytes_read
+from fixtures.raw.connection import Request, call
+from fixtures.raw.partitions import create_topics
+from fixtures.raw.records import batch, fetched_records, produce
 
 MIB = 1 << 20
 READ_COMMITTED = 1

@@ -9,12 +9,12 @@ from kafka.errors import CoordinatorNotAvailableError, InvalidCommitOffsetSizeEr
 
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, until
 from fixtures.background import repeating
-from size.commits import assert_committed, commit_all
-from size.consumers import PATIENCE, consumer, receive
-from size.operations import followers, lose_disk, make_leader, restart
-from size.partitions import DEFAULT, Offsets, Partition, chunks, create_topics, list_offsets, trim
-from size.probes import anonymous_bytes, metric, share_used, state_files
-from size.records import FirstWrite, add_producers, assert_retries_are_recognized, batch, produce
+from fixtures.libraries.consumers import PATIENCE, consumer, receive
+from fixtures.operations import followers, lose_disk, make_leader, restart
+from fixtures.probes import anonymous_bytes, metric, share_used, state_files
+from fixtures.raw.commits import assert_committed, commit_all
+from fixtures.raw.partitions import DEFAULT, Offsets, Partition, chunks, create_topics, list_offsets, trim
+from fixtures.raw.records import FirstWrite, add_producers, assert_retries_are_recognized, batch, produce
 
 pytestmark = pytest.mark.nightly
 

@@ -11,9 +11,9 @@ from collections import Counter
 import pytest
 from confluent_kafka import Producer
 
-from applications.drivers import build_go
 from fixtures import ROOT, STABLE_LEADER, Node, SeedlogCluster, running, until
-from size.probes import anonymous_bytes, metric
+from fixtures.apps.drivers import build_go
+from fixtures.probes import anonymous_bytes, metric
 
 pytestmark = pytest.mark.nightly
 

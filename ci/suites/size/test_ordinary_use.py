@@ -1,9 +1,9 @@
 """A node of 1 GiB has room for the producers and groups of ordinary applications."""
 
-from size.commits import commit_all, committed_offsets
-from size.consumers import consumer, receive
-from size.partitions import DEFAULT, create_topics
-from size.records import add_producers, assert_retries_are_recognized, batch, produce
+from fixtures.libraries.consumers import consumer, receive
+from fixtures.raw.commits import commit_all, committed_offsets
+from fixtures.raw.partitions import DEFAULT, create_topics
+from fixtures.raw.records import add_producers, assert_retries_are_recognized, batch, produce
 
 
 def test_the_retries_of_many_wide_producers_are_recognized(single):

@@ -6,12 +6,12 @@ import time
 import pytest
 
 from fixtures import STABLE_LEADER, SeedlogCluster
-from size.commits import commit_all
-from size.consumers import assign, consumer, receive
-from size.operations import restart
-from size.partitions import DEFAULT, Partition, create_topics, list_offsets, trim
-from size.probes import bytes_read, state_files
-from size.records import batch, produce, produce_all, produce_request, read_values
+from fixtures.libraries.consumers import assign, consumer, receive
+from fixtures.operations import restart
+from fixtures.probes import bytes_read, state_files
+from fixtures.raw.commits import commit_all
+from fixtures.raw.partitions import DEFAULT, Partition, create_topics, list_offsets, trim
+from fixtures.raw.records import batch, produce, produce_all, produce_request, read_values
 
 SEGMENTS = 60
 SEGMENT_BYTES = 64 << 10

@@ -5,11 +5,11 @@ import contextlib
 import pytest
 from confluent_kafka import Producer
 
-from size.consumers import PATIENCE, assign, consumer, receive
-from size.operations import followers, make_leader, silent
-from size.partitions import DEFAULT, create_topics
-from size.records import batch, produce_all, produce_request
-from size.traffic import Traffic, wait_until_clients_leave, wait_until_clients_settle
+from fixtures.libraries.consumers import PATIENCE, assign, consumer, receive
+from fixtures.operations import followers, make_leader, silent
+from fixtures.raw.partitions import DEFAULT, create_topics
+from fixtures.raw.records import batch, produce_all, produce_request
+from fixtures.traffic import Traffic, wait_until_clients_leave, wait_until_clients_settle
 
 # The client must not leave a silent node merely because its request has timed out.
 LONG_TIMEOUT = {"socket.timeout.ms": 300_000}

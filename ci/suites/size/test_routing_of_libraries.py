@@ -1,19 +1,16 @@
 """Each client library, with its default timeouts, copes with redirects to followers and with a leadership transfer."""
 
-# ruff: noqa: F811 (the tests request the imported fixture `start` by its name)
-
 import pytest
 
-from applications.conftest import start  # noqa: F401 (a fixture)
-from applications.process import Process
 from fixtures import until
+from fixtures.apps.process import Process
+from fixtures.apps.programs import DRIVERS, ONE_RECORD, consumed_offsets, consumer_command, producer_command
+from fixtures.libraries.consumers import PATIENCE
+from fixtures.operations import followers, make_leader, silent
+from fixtures.raw.partitions import Partition, list_offsets
+from fixtures.raw.records import batch, produce, produce_all, produce_request
 from fixtures.topics import create_topic
-from size.consumers import PATIENCE
-from size.operations import followers, make_leader, silent
-from size.partitions import Partition, list_offsets
-from size.programs import DRIVERS, ONE_RECORD, consumed_offsets, consumer_command, producer_command
-from size.records import batch, produce, produce_all, produce_request
-from size.traffic import Traffic, wait_until_clients_leave, wait_until_clients_settle
+from fixtures.traffic import Traffic, wait_until_clients_leave, wait_until_clients_settle
 
 pytestmark = pytest.mark.nightly
 

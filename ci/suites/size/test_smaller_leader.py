@@ -4,11 +4,11 @@ import pytest
 from kafka.errors import CoordinatorNotAvailableError, InvalidCommitOffsetSizeError
 
 from fixtures import STABLE_LEADER, SeedlogCluster
-from size.commits import assert_committed, commit_all
-from size.operations import make_leader, restart
-from size.partitions import DEFAULT, create_topics
-from size.probes import share_used
-from size.records import add_producers, assert_retries_are_recognized, batch, produce
+from fixtures.operations import make_leader, restart
+from fixtures.probes import share_used
+from fixtures.raw.commits import assert_committed, commit_all
+from fixtures.raw.partitions import DEFAULT, create_topics
+from fixtures.raw.records import add_producers, assert_retries_are_recognized, batch, produce
 
 pytestmark = pytest.mark.nightly
 

@@ -3,11 +3,11 @@
 import pytest
 
 from fixtures import STABLE_LEADER, SeedlogCluster, until
-from size.consumers import assign, consumer, receive
-from size.operations import restart
-from size.partitions import Partition, chunks, create_topics
-from size.probes import metric
-from size.records import batch, produce
+from fixtures.libraries.consumers import assign, consumer, receive
+from fixtures.operations import restart
+from fixtures.probes import metric
+from fixtures.raw.partitions import Partition, chunks, create_topics
+from fixtures.raw.records import batch, produce
 from size.transactions import end_all, init_producers, is_known, write_all
 
 pytestmark = pytest.mark.nightly

@@ -6,10 +6,10 @@ import pytest
 from confluent_kafka import KafkaError
 
 from fixtures import STABLE_LEADER, SeedlogCluster, until
-from size.consumers import PATIENCE, consumer
-from size.partitions import Partition, create_topics
-from size.probes import metric
-from size.records import batch, produce
+from fixtures.libraries.consumers import PATIENCE, consumer
+from fixtures.probes import metric
+from fixtures.raw.partitions import Partition, create_topics
+from fixtures.raw.records import batch, produce
 
 # Long names make the subscriptions large, 580 KB in all, without the cost of more topics and members.
 TOPICS = [f"{number}-".ljust(240, "x") for number in range(120)]

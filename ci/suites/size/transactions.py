@@ -5,12 +5,12 @@ from dataclasses import dataclass
 
 from kafka import errors
 
-from differential.transactions import add_partitions_request
 from fixtures import Node, until
-from size.connection import Request, call, call_all, checked
-from size.consumers import PATIENCE
-from size.partitions import Partition, by_topic
-from size.records import batch, produce_request, produced_offsets
+from fixtures.libraries.consumers import PATIENCE
+from fixtures.raw.connection import Request, call, call_all, checked
+from fixtures.raw.fields import add_partitions_request
+from fixtures.raw.partitions import Partition, by_topic
+from fixtures.raw.records import batch, produce_request, produced_offsets
 
 TRANSACTION_TIMEOUT_MS = 900_000
 

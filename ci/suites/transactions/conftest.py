@@ -4,14 +4,9 @@ import contextlib
 
 import pytest
 
-from applications.conftest import start  # noqa: F401 (a fixture)
-from failover.conftest import private_network  # noqa: F401 (a fixture)
 from fixtures import STABLE_LEADER, SeedlogCluster, free_port
-
-pytest.register_assert_rewrite("transactions.bank", "transactions.client")
-
-from transactions.client import Client  # noqa: E402
-from transactions.proxy import Proxy  # noqa: E402
+from fixtures.pipelines.client import Client
+from transactions.proxy import Proxy
 
 
 @pytest.fixture

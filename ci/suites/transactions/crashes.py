@@ -1,8 +1,8 @@
 """Stopping an application at the worst moment: its transaction is complete, but for the commit."""
 
-from applications.waiting import PATIENCE, eventually
+from fixtures.apps.waiting import PATIENCE, eventually
+from fixtures.pipelines.client import Client
 from fixtures.wire import Api
-from transactions.client import Client
 from transactions.proxy import Proxy
 
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
-from applications.waiting import PATIENCE
 from fixtures import Node
+from fixtures.apps.waiting import PATIENCE
 from fixtures.wire import Api
 
 # From these versions on, the header of a response ends with a list of tagged fields.

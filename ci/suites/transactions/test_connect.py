@@ -1,9 +1,9 @@
 """A source connector of Kafka Connect with exactly-once support."""
 
-from applications.connect import Worker, source
-from applications.waiting import eventually, wait_for_growth
+from fixtures.apps.connect import Worker, source
+from fixtures.apps.waiting import eventually, wait_for_growth
+from fixtures.pipelines.events import Events
 from transactions.crashes import block_commit
-from transactions.events import Events
 
 # By default, the tasks of a dead worker wait five minutes for its return.
 WORKER_SETTINGS = """

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from failover.outages import killed
 from fixtures import SeedlogCluster
-from transactions.bank import TELLERS_WITH_BOTH_PROTOCOLS, Bank
+from fixtures.outages import killed
+from fixtures.pipelines.bank import TELLERS_WITH_BOTH_PROTOCOLS, Bank
 from transactions.test_pipeline import NAMES, Pipeline
 
 

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from applications.process import Process
-from applications.waiting import PATIENCE, eventually_equal
 from fixtures import until
+from fixtures.apps.process import Process
+from fixtures.apps.waiting import PATIENCE, eventually_equal
 from fixtures.java import class_path, compile_java, java_command
 from fixtures.wire import Api
 from transactions.proxy import HeldRequest, Proxy

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from applications.waiting import eventually, wait_for_growth
+from fixtures.apps.waiting import eventually, wait_for_growth
 from fixtures.java import class_path, compile_java, java_command
+from fixtures.pipelines.events import Events
 from transactions.crashes import block_commit
-from transactions.events import Events
 
 SOURCE = Path(__file__).parent / "java/FlinkJob.java"
 

@@ -4,11 +4,11 @@ from collections.abc import Callable
 
 import pytest
 
-from applications.process import Process
-from applications.waiting import eventually
-from failover.outages import cut_off_from_all, cut_off_from_the_nodes, killed, leads, paused
 from fixtures import SeedlogCluster, until
-from transactions.bank import TELLERS, Bank
+from fixtures.apps.process import Process
+from fixtures.apps.waiting import eventually
+from fixtures.outages import cut_off_from_all, cut_off_from_the_nodes, killed, leads, paused
+from fixtures.pipelines.bank import TELLERS, Bank
 
 NAMES = ["ada", "bob"]
 # A fault can fall between two transactions of a worker. It is then repeated.

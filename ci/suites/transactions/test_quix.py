@@ -2,9 +2,9 @@
 
 import json
 
-from applications.drivers import build_quix
-from applications.waiting import eventually
-from applications.workloads import WindowedCount, WordCount, check_all, write_all
+from fixtures.apps.drivers import build_quix
+from fixtures.apps.waiting import eventually
+from fixtures.apps.workloads import WindowedCount, WordCount, check_all, write_all
 from fixtures.background import repeating
 from transactions.crashes import block_commit
 

@@ -5,8 +5,8 @@ import json
 import pytest
 from confluent_kafka import KafkaException, Producer
 
-from applications.waiting import PATIENCE, eventually_equal
 from fixtures import until
+from fixtures.apps.waiting import PATIENCE, eventually_equal
 from fixtures.wire import Api
 
 TOPIC = "debits"

@@ -1,8 +1,8 @@
 """Kafka Streams with exactly_once_v2, and a store whose changelog is compacted."""
 
-from applications.waiting import eventually
+from fixtures.apps.waiting import eventually
 from fixtures.compaction import read_updates, wait_until_compacted
-from transactions.bank import ACCOUNTS, BALANCES, STREAMS, Bank
+from fixtures.pipelines.bank import ACCOUNTS, BALANCES, STREAMS, Bank
 from transactions.crashes import block_commit
 
 

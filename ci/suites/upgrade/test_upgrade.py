@@ -8,16 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from applications.conftest import start  # noqa: F401 (a fixture)
-from applications.waiting import PATIENCE, eventually, eventually_equal, wait_for_growth
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, run, running
+from fixtures.apps.waiting import PATIENCE, eventually, eventually_equal, wait_for_growth
 from fixtures.background import repeating
 from fixtures.compaction import read_updates, table_of
 from fixtures.lines import assert_same_lines
+from fixtures.pipelines.bank import BALANCES, OUTPUTS, STREAMS, Bank
+from fixtures.pipelines.client import Client
+from fixtures.pipelines.events import Events
 from fixtures.seedlog_cluster import SECURITY_FILES
-from transactions.bank import BALANCES, OUTPUTS, STREAMS, Bank
-from transactions.client import Client
-from transactions.events import Events
 from upgrade.workers import GROUP, Workers
 
 CURRENT = os.environ["SEEDLOG"]
@@ -110,7 +109,7 @@ def describe_group(cluster: SeedlogCluster) -> dict:
     return json.loads(cluster.seedlog("group", "describe", GROUP, "--output=json"))
 
 
-def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, start):  # noqa: F811
+def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, start):
     with contextlib.ExitStack() as stack:
         standby = stack.enter_context(single_node_beside(cluster))
         client = stack.enter_context(contextlib.closing(Client(cluster, login(cluster))))

@@ -15,9 +15,9 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from playwright.sync_api import expect
 
 from fixtures import STABLE_LEADER, SeedlogCluster, until
+from fixtures.orders import ENCODINGS, FIRST_ID, avro_key, order
 from fixtures.registry import schema_registry
 from web.data import write
-from web.orders import ENCODINGS, FIRST_ID, avro_key, order
 
 ORDERS = 1000
 WANTED = 777

@@ -1,6 +1,7 @@
 """Creating, listing and deleting ACLs."""
 
-from ..acls import ANY_ACL, Operation, Pattern, Permission, Resource, on_cluster, on_group, on_topic
+from fixtures.raw.acls import ANY_ACL, Operation, Pattern, Permission, Resource, on_cluster, on_group, on_topic
+
 from ..registry import case, tool_case
 from ..secured import USER
 

@@ -1,9 +1,10 @@
 """The APIs that describe the cluster and its topics."""
 
 from fixtures import until
+from fixtures.raw.fields import metadata_request
+from fixtures.raw.protocol import error_codes, succeeded, version_ranges
 
-from ..logs import UNKNOWN_TOPIC_ID, create_filled_topic, delete_topic, metadata_request, quorum_request, topic_id
-from ..protocol import error_codes, succeeded, version_ranges
+from ..logs import UNKNOWN_TOPIC_ID, create_filled_topic, delete_topic, quorum_request, topic_id
 from ..registry import case
 
 CONTROLLER_ENDPOINT = 2

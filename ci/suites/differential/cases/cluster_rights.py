@@ -2,11 +2,12 @@
 
 import itertools
 
-from ..acls import ANY_ACL, on_cluster, on_topic
+from fixtures.raw.acls import ANY_ACL, on_cluster, on_topic
+from fixtures.raw.sasl import ITERATIONS, credential
+
 from ..logs import config_entries, quorum_request
 from ..registry import rights_case
 from ..rights import compare_rights
-from ..sasl import ITERATIONS, credential
 from ..secured import PASSWORD, USER
 
 BROKER_RESOURCE = 4

@@ -1,8 +1,8 @@
 """ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848), and how other APIs treat their groups."""
 
 from fixtures import until
+from fixtures.raw.acls import on_group, on_topic
 
-from ..acls import on_group, on_topic
 from ..groups import SESSION_TIMEOUT_MS, commit, compare_offsets, join_request, offsets, protocols, stable_member
 from ..registry import case, rights_case, tool_case
 from ..rights import compare_rights

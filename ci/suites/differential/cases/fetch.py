@@ -1,8 +1,10 @@
 """Fetch."""
 
-from ..batches import Record, batch
-from ..logs import UNKNOWN_TOPIC_ID, append, create_filled_topic, delete_records, delete_topic, fetch_request, position
-from ..protocol import TIMEOUT_MS
+from fixtures.raw.batches import Record, batch
+from fixtures.raw.fields import position
+from fixtures.raw.protocol import TIMEOUT_MS
+
+from ..logs import UNKNOWN_TOPIC_ID, append, create_filled_topic, delete_records, delete_topic, fetch_request
 from ..registry import case
 
 

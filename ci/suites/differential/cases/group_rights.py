@@ -2,7 +2,8 @@
 
 import itertools
 
-from ..acls import on_group, on_topic
+from fixtures.raw.acls import on_group, on_topic
+
 from ..groups import commit, committed_offset, join, join_request, leave_request, offsets, stable_member, sync_request
 from ..registry import rights_case
 from ..rights import compare_rights

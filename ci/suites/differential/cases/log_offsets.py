@@ -1,6 +1,7 @@
 """ListOffsets and DeleteRecords."""
 
-from ..batches import BASE_TIME, Record, batch
+from fixtures.raw.batches import BASE_TIME, Record, batch
+
 from ..logs import (
     EARLIEST,
     LATEST,

@@ -3,9 +3,20 @@
 import contextlib
 import functools
 
-from ..protocol import DISCONNECTED, ask, read_frame, succeeded, write
+from fixtures.raw.protocol import DISCONNECTED, ask, read_frame, succeeded, write
+from fixtures.raw.sasl import (
+    MECHANISMS,
+    PLAIN,
+    SHA_256,
+    SHA_512,
+    Scram,
+    attributes,
+    credential,
+    plain_message,
+    try_login,
+)
+
 from ..registry import case
-from ..sasl import MECHANISMS, PLAIN, SHA_256, SHA_512, Scram, attributes, credential, plain_message, try_login
 from ..secured import PASSWORD, SPARE_USERS, USER
 
 

@@ -5,8 +5,8 @@ import random
 from kafka.record.legacy_records import LegacyRecordBatchBuilder
 
 from fixtures import until
+from fixtures.raw.batches import BASE_TIME, CONTROL, HOUR_MS, LOG_APPEND_TIME, TRANSACTIONAL, Record, batch
 
-from ..batches import BASE_TIME, CONTROL, HOUR_MS, LOG_APPEND_TIME, TRANSACTIONAL, Record, batch
 from ..logs import LATEST, compare_log, create_filled_topic, delete_records, list_offsets_request, produce_request
 from ..registry import case
 

@@ -3,9 +3,11 @@
 import contextlib
 import os
 
-from ..acls import on_cluster
-from ..batches import Record, batch
-from ..logs import append, fetch_request, position, produce_request
+from fixtures.raw.acls import on_cluster
+from fixtures.raw.batches import Record, batch
+from fixtures.raw.fields import position
+
+from ..logs import append, fetch_request, produce_request
 from ..registry import case, rights_case, tool_case
 from ..rights import compare_rights
 

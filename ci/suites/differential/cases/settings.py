@@ -1,7 +1,8 @@
 """DescribeConfigs, AlterConfigs and IncrementalAlterConfigs."""
 
+from fixtures.raw.protocol import succeeded
+
 from ..logs import config_entries, overrides, topic_resource
-from ..protocol import succeeded
 from ..registry import case
 
 BROKER_RESOURCE = 4

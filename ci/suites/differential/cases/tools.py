@@ -2,7 +2,8 @@
 
 from datetime import UTC, datetime
 
-from ..batches import BASE_TIME, HOUR_MS
+from fixtures.raw.batches import BASE_TIME, HOUR_MS
+
 from ..groups import commit, compare_offsets, stable_member
 from ..isolation import compare_values
 from ..logs import create_filled_topic, delete_records

@@ -3,9 +3,11 @@
 import itertools
 
 from fixtures import until
+from fixtures.raw.acls import on_cluster, on_topic
+from fixtures.raw.batches import batch
+from fixtures.raw.fields import metadata_request, position
+from fixtures.raw.protocol import succeeded
 
-from ..acls import on_cluster, on_topic
-from ..batches import batch
 from ..logs import (
     EARLIEST,
     LATEST,
@@ -17,15 +19,12 @@ from ..logs import (
     delete_topics_request,
     fetch_request,
     list_offsets_request,
-    metadata_request,
     offset_at,
     overrides,
-    position,
     produce_request,
     topic_id,
     topic_resource,
 )
-from ..protocol import succeeded
 from ..registry import case, rights_case
 from ..rights import compare_rights
 from ..secured import SPARE_USERS, USER

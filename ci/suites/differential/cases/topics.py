@@ -1,17 +1,10 @@
 """CreateTopics, CreatePartitions and DeleteTopics."""
 
-from ..batches import batch
+from fixtures.raw.batches import batch
+from fixtures.raw.fields import metadata_request
+
 from ..groups import commit, compare_offsets
-from ..logs import (
-    UNKNOWN_TOPIC_ID,
-    append,
-    compare_log,
-    config_entries,
-    delete_topics_request,
-    metadata_request,
-    overrides,
-    topic_id,
-)
+from ..logs import UNKNOWN_TOPIC_ID, append, compare_log, config_entries, delete_topics_request, overrides, topic_id
 from ..registry import case
 
 

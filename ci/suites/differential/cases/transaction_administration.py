@@ -1,6 +1,7 @@
 """DescribeProducers, DescribeTransactions and ListTransactions."""
 
-from ..batches import HOUR_MS
+from fixtures.raw.batches import HOUR_MS
+
 from ..registry import case
 from ..transactions import Producer, producers_in_each_state
 

@@ -2,13 +2,15 @@
 
 import itertools
 
-from ..acls import on_group, on_topic, on_transactional_id
+from fixtures.raw.acls import on_group, on_topic, on_transactional_id
+from fixtures.raw.fields import add_partitions_request
+
 from ..groups import committed_offset
 from ..logs import LATEST, offset_at
 from ..registry import rights_case
 from ..rights import compare_rights
 from ..system import TRANSACTION_KEY
-from ..transactions import Producer, add_partitions_request, init_request
+from ..transactions import Producer, init_request
 
 
 def on_writer(operation: str, run):

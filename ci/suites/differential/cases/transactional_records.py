@@ -1,9 +1,11 @@
 """Produce, Fetch and ListOffsets with the records of transactions."""
 
-from ..batches import BASE_TIME, CONTROL, TRANSACTIONAL, Record, batch
+from fixtures.raw.batches import BASE_TIME, CONTROL, TRANSACTIONAL, Record, batch
+from fixtures.raw.fields import position
+from fixtures.raw.protocol import TIMEOUT_MS
+
 from ..isolation import LEVELS, READ_COMMITTED, compare_values, delivered_values
-from ..logs import LATEST, MAX_TIMESTAMP, append, fetch_request, list_offsets_request, position
-from ..protocol import TIMEOUT_MS
+from ..logs import LATEST, MAX_TIMESTAMP, append, fetch_request, list_offsets_request
 from ..registry import case
 from ..transactions import Producer, replaced_producer
 

@@ -1,10 +1,12 @@
 """The APIs with which a producer begins and ends its transactions."""
 
+from fixtures.raw.fields import add_partitions_request
+
 from ..groups import compare_offsets
 from ..isolation import compare_values
 from ..registry import case
 from ..system import TRANSACTION_KEY
-from ..transactions import Producer, add_partitions_request, expired_producer, init_request, replaced_producer
+from ..transactions import Producer, expired_producer, init_request, replaced_producer
 
 MINUTE_MS = 60_000
 

@@ -1,9 +1,10 @@
 """The administration of users: their SCRAM credentials."""
 
-from ..acls import ANY_ACL, on_cluster, on_topic
-from ..protocol import ask, succeeded
+from fixtures.raw.acls import ANY_ACL, on_cluster, on_topic
+from fixtures.raw.protocol import ask, succeeded
+from fixtures.raw.sasl import SHA_256, SHA_512, credential, credential_name
+
 from ..registry import case, tool_case
-from ..sasl import SHA_256, SHA_512, credential, credential_name
 from ..secured import PASSWORD, USER
 
 
