@@ -26,7 +26,7 @@ pub struct ReadView {
 #[derive(Debug, Clone)]
 pub struct PartitionSlice {
     pub partition: PartitionId,
-    /// Offsets that are readable in the view.
+    /// The read leaves out those that are not yet readable in the view.
     pub offsets: Range<u64>,
     pub records_max: usize,
     pub bytes_max: usize,
@@ -80,7 +80,8 @@ impl ReadView {
 
         let request_of = |PartitionSlice { partition, offsets, records_max, bytes_max }| ReadRequest {
             location: location_for(&self.topics, partition, isolation),
-            offsets,
+            // The view does not know whether later records are aborted.
+            offsets: offsets.start..offsets.end.min(self.readable_end(partition, isolation)),
             records_max,
             bytes_max,
         };
@@ -97,6 +98,10 @@ impl ReadView {
         delay_in_simulation().await;
         let pages = self.node.read_durable(self.last, read, is_empty).await?;
         Ok(pages.into_iter().map(|page| page.map_or(SliceOutcome::MustReadAlone, SliceOutcome::Read)).collect())
+    }
+
+    fn readable_end(&self, id: PartitionId, isolation: Isolation) -> u64 {
+        self.partition(id).map_or(0, |partition| partition.readable_end(isolation))
     }
 
     fn must_catch_up_for(&self, id: PartitionId) -> bool {
