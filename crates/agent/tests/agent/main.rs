@@ -9,6 +9,7 @@ mod http;
 mod new_cluster;
 mod panics;
 mod promises;
+mod read_view;
 mod search;
 mod start;
 mod topics;
