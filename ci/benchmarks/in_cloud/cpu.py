@@ -48,8 +48,8 @@ class Connection:
         self.socket.sendall(wire.frame(wire.Api.FETCH, 4, body))
 
     def receive_batch_count(self) -> int:
-        # A stored batch differs from the written one only in its base offset.
-        return self.receive().count(BATCH[8:64])
+        # A stored batch differs from the written one only in its base offset and leader epoch.
+        return self.receive().count(BATCH[16:64])
 
 
 @contextlib.contextmanager

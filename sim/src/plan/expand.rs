@@ -230,17 +230,16 @@ mod tests {
 
     #[cfg(madsim)]
     #[test]
-    fn in_400_seeds_no_workload_is_rare_and_most_pairs_meet() {
-        let plans: Vec<Plan> = (0..400).map(|seed| plan(seed, None, false)).collect();
-        let seeds_with = |names: [&str; 2]| {
-            plans.iter().filter(|plan| names.iter().all(|name| plan.workloads.names().any(|it| it == *name))).count()
-        };
+    fn each_workload_runs_in_a_twentieth_of_the_seeds_and_most_pairs_meet_in_400() {
+        let plans: Vec<Plan> = (0..2000).map(|seed| plan(seed, None, false)).collect();
+        let has = |plan: &Plan, name: &str| plan.workloads.names().any(|it| it == name);
         let names: Vec<&str> = workload::registered().map(|workload| workload.name).collect();
         for name in &names {
-            assert!(seeds_with([name, name]) >= 20, "{name}");
+            assert!(plans.iter().filter(|plan| has(plan, name)).count() >= 100, "{name}");
         }
+        let meet = |pair: &[&str; 2]| plans[..400].iter().any(|plan| pair.iter().all(|name| has(plan, name)));
         let pairs = names.iter().flat_map(|one| names.iter().map(move |other| [*one, *other]));
-        let strangers: Vec<_> = pairs.filter(|pair| pair[0] < pair[1] && seeds_with(*pair) == 0).collect();
+        let strangers: Vec<_> = pairs.filter(|pair| pair[0] < pair[1] && !meet(pair)).collect();
         // Workloads with tiny limits for groups or topics exclude nine pairs.
         assert!(strangers.len() <= 15, "{strangers:?}");
     }
