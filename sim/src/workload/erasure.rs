@@ -8,6 +8,7 @@ use super::native::Native;
 use super::retention::Trimming;
 use crate::checks::erased::{self, DeletedRecords};
 use crate::client::*;
+use crate::plan::{Fault, FaultTarget, PlannedFault};
 use seedlog_broker::CleanerObstacle;
 use seedlog_client::Topic;
 use seedlog_runtime::clock;
@@ -52,6 +53,9 @@ impl Workload for Erasure {
         let delay_ms = if rng.random_bool(0.6) { rng.random_range(1_000..2_500) } else { 0 };
         let has_requests = delay_ms == 0 || rng.random_bool(0.3);
         let request_ms_mean = if has_requests { rng.random_range(100..=plan.trouble_ms / 4) } else { 0 };
+        if has_requests && plan.nodes > 1 && rng.random_bool(0.5) {
+            outlast_an_erasure(plan, rng);
+        }
         Some(Erasure { delay_ms, request_ms_mean })
     }
 
@@ -61,6 +65,15 @@ impl Workload for Erasure {
         clients.spawn_writer(ERASER, in_trouble.work(self));
         clients.check_at_end(after_heal.finish(self));
     }
+}
+
+/// Keeps a node down for longer than the others need for an erasure.
+fn outlast_an_erasure(plan: &mut Plan, rng: &mut ChaCha12Rng) {
+    let at_ms = rng.random_range(plan.trouble_ms / 4..plan.trouble_ms / 2);
+    let down_ms = rng.random_range(5_000..9_000);
+    let node = FaultTarget::Node(rng.random_range(1..=plan.nodes));
+    plan.faults.push(PlannedFault { at_ms, node, fault: Fault::ProcessCrash { down_ms } });
+    plan.trouble_ms = plan.trouble_ms.max(at_ms + down_ms);
 }
 
 struct Operator {

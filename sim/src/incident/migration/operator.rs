@@ -4,6 +4,7 @@ use super::destination::{WELL_AFTER_THE_RELEASE, first_node};
 use crate::incident::{ScriptResult, connect, expect_eq};
 use crate::plan::Plan;
 use crate::world::World;
+use seedlog_api::v1::Topic;
 use seedlog_client::mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorEvent};
 use seedlog_runtime::{Mutex, clock};
 use std::sync::Arc;
@@ -41,6 +42,10 @@ impl Operator {
         let cutover = Cutover::new(mirror);
         let attempt = async {
             let report = cutover.verify(observe).await?;
+            if let Some(open) = report.topics.iter().find(|topic| !is_closing(&topic.copy)) {
+                let name = &open.copy.name;
+                self.world.fail("mirror", format!("{name} is verified, but other mirrors can still change it"));
+            }
             self.released_at.lock().get_or_insert(clock::now());
             cutover.release(&report).await
         };
@@ -67,7 +72,7 @@ impl Operator {
 
     pub async fn closing_topics(&self) -> ScriptResult<Vec<String>> {
         let topics = connect(&self.destination).list_topics().await?.topics;
-        Ok(topics.into_iter().filter(|topic| topic.mirror_of.contains('#')).map(|topic| topic.name).collect())
+        Ok(topics.into_iter().filter(is_closing).map(|topic| topic.name).collect())
     }
 
     /// Does what a refusal asks for whose cause is in the destination. Fails for any other.
@@ -98,4 +103,8 @@ impl Operator {
         let released_at = self.released_at.lock().expect("a cutover has succeeded");
         clock::sleep_until(released_at + WELL_AFTER_THE_RELEASE).await;
     }
+}
+
+fn is_closing(copy: &Topic) -> bool {
+    copy.mirror_of.contains('#')
 }

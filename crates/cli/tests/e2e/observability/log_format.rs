@@ -28,7 +28,8 @@ fn a_service_whose_log_a_program_collects_writes_only_json_and_keeps_the_names_o
 #[test]
 fn no_line_contains_the_value_or_the_key_of_a_record_at_any_level() {
     const SECRET: &str = "recognisable";
-    let cluster = Cluster::start(&[]);
+    // At the level `trace`, the usual rate of heartbeats alone can overload an unoptimised node.
+    let cluster = Cluster::start(&["--heartbeat-ms", "1000"]);
     let addr = |number| cluster.text(number, "rpc_addr");
     must(&["node", "log-level", "--all", "--addr", addr(0), "trace", "openraft=trace"], b"");
     for number in 0..3 {
