@@ -137,8 +137,11 @@ fn update(to: &Path, bytes: &[u8]) -> Result<(), String> {
     std::fs::write(to, bytes).map_err(failed)
 }
 
+/// Also removes the directories that become empty, because cargo takes each one in `crates` for a package.
 fn remove(file: &Path) -> Result<(), String> {
-    std::fs::remove_file(file).map_err(|error| format!("{}: {error}", file.display()))
+    std::fs::remove_file(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    _ = file.ancestors().skip(1).try_for_each(std::fs::remove_dir);
+    Ok(())
 }
 
 fn git(directory: &Path, arguments: &[&str]) -> Result<Vec<u8>, String> {
@@ -174,7 +177,7 @@ mod tests {
             )
         };
         write("src/x", "sound\n");
-        write("y", "there\n");
+        write("old/y", "there\n");
         write(".cargo/config.toml", "[alias]\n");
         write("one.patch", &patch("sound", "broken"));
         write("other.patch", &patch("sound", "odd"));
@@ -184,13 +187,14 @@ mod tests {
         let there = |file: &str| std::fs::read_to_string(tree.path.join(file)).ok();
         for (name, text) in [("one.patch", "broken\n"), ("other.patch", "odd\n")] {
             tree.apply_patch(&root.join(name)).unwrap();
-            assert_eq!((there("src/x"), there("y")), (Some(text.to_owned()), Some("there\n".to_owned())));
+            assert_eq!((there("src/x"), there("old/y")), (Some(text.to_owned()), Some("there\n".to_owned())));
         }
         assert!(there(".cargo/config.toml").is_none());
-        std::fs::remove_file(root.join("y")).unwrap();
+        std::fs::remove_file(root.join("old/y")).unwrap();
         assert!(tree.apply_patch(&root.join("third.patch")).is_err());
         tree.apply_patch(&root.join("one.patch")).unwrap();
-        assert_eq!((there("src/x"), there("y")), (Some("broken\n".to_owned()), None));
+        assert_eq!(there("src/x"), Some("broken\n".to_owned()));
+        assert!(!tree.path.join("old").exists());
         assert_eq!(std::fs::read_to_string(root.join("src/x")).unwrap(), "sound\n");
     }
 }
