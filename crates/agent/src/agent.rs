@@ -115,7 +115,7 @@ impl Agent {
     #[cfg(feature = "http")]
     pub async fn metrics_page(&self) -> String {
         let stage = self.stage.borrow().clone();
-        seedlog_server::http::metrics_page(&stage).await
+        stage.metrics_text().await
     }
 
     /// Removes this node from its cluster permanently, and stops it.

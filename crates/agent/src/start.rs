@@ -20,7 +20,9 @@ use seedlog_raft::{Node, NodeConfig, NodeStopSignal, StartContext, StartupRepair
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{Mutex, blocking, clock, select, supervisor, watch};
-use seedlog_server::{Endpoints, GossipView, Service, StopSignal};
+use seedlog_server::{
+    Diagnostics, Endpoints, GossipView, KafkaState, NativeState, Service, ServiceConfig, ServingNode, StopSignal,
+};
 use seedlog_state::FeatureLevel;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -162,8 +164,8 @@ async fn start_node(
     let running = RunningNode { identity, broker, gossip, data_dir: Arc::new(Mutex::new(data_dir)) };
     spawn_membership_tasks(config, &running);
 
-    let service = api_service(config, &running, advertised, signals.services);
-    endpoints.open(service, |services| running.broker.add_peer_service(services));
+    let serving = serving_node(config, &running, advertised, signals.services);
+    endpoints.open(serving, |services| running.broker.add_peer_service(services));
     Ok(running)
 }
 
@@ -374,8 +376,8 @@ fn spawn_membership_tasks(config: &Config, running: &RunningNode) {
     node.spawn_restarting("level check", move |node| watch_cluster_level(node, cluster_id, members.clone()));
 }
 
-/// The service behind the gRPC, HTTP and Kafka handlers.
-fn api_service(config: &Config, running: &RunningNode, advertised: &str, stopping: StopSignal) -> Service {
+/// The state behind the gRPC, HTTP and Kafka handlers.
+fn serving_node(config: &Config, running: &RunningNode, advertised: &str, stopping: StopSignal) -> ServingNode {
     let gossip: seedlog_server::GossipViewSource = match &running.gossip {
         Some(gossip) => {
             let members = gossip.members();
@@ -385,15 +387,21 @@ fn api_service(config: &Config, running: &RunningNode, advertised: &str, stoppin
         None => Box::new(GossipView::default),
     };
 
-    let broker = running.broker.clone();
-    let cluster_id = running.identity.cluster_id;
-    Service::new(broker, cluster_id, advertised.to_owned(), config.limits.clone(), stopping, gossip, config.acl.clone())
-        .with_program(config.program.clone())
-        .with_schema_registry(config.schema_registry.clone())
-        .with_passwords(config.passwords)
-        .with_auto_create(config.auto_create)
-        .with_kafka_partitions(config.kafka_partitions)
-        .with_client_addrs(config.client_addrs.clone())
+    let service_config = ServiceConfig {
+        cluster_id: running.identity.cluster_id,
+        rpc_addr: advertised.to_owned(),
+        client_addrs: config.client_addrs.clone(),
+        limits: config.limits.clone(),
+        auto_create: config.auto_create,
+        stopping,
+        gossip,
+    };
+    ServingNode {
+        service: Service::new(running.broker.clone(), config.acl.clone(), config.passwords, service_config),
+        native: Arc::new(NativeState::new(config.schema_registry.clone())),
+        kafka: Arc::new(KafkaState::new(config.kafka_partitions)),
+        diagnostics: Arc::new(Diagnostics::new(config.program.clone())),
+    }
 }
 
 fn log_started(config: &Config, node_id: u64, listeners: &Listeners) {

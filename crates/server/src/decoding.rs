@@ -2,7 +2,7 @@
 //!
 //! Only callers that ask for it get here. Producers and Kafka's consumers never wait for the registry.
 
-mod access;
+pub(crate) mod access;
 
 use seedlog_api::v1::{DecodedData, DecodedRecord, Record};
 use seedlog_api::{DECOMPRESSED_BYTES_MAX, record_bytes};

@@ -3,8 +3,9 @@
 //! The ports open before the log does, so that a starting node can report that it is alive and why it is not ready.
 //! Once the log is open, the same ports and connections serve the full API.
 
-use crate::guard::{authenticator, guard};
+use crate::grpc::admission::{authenticator, guard};
 use crate::service::Service;
+use crate::stage::{NodeStage, ServingNode};
 use seedlog_api::ApiError;
 use seedlog_auth::Acl;
 use seedlog_raft::RepairCounters;
@@ -12,30 +13,6 @@ use seedlog_runtime::rpc::Services;
 use seedlog_runtime::supervisor::spawn_restarting;
 use seedlog_runtime::watch;
 use std::sync::Arc;
-
-/// Whether the node is still starting or already serves requests.
-#[derive(Clone)]
-pub enum NodeStage {
-    /// The log is not open yet.
-    Starting {
-        /// The reason why the node does not serve yet, as text for people.
-        reason: String,
-        rpc_addr: String,
-        /// The progress of repairs during startup, for `/metrics`.
-        counters: RepairCounters,
-    },
-    Serving(Service),
-}
-
-#[cfg(feature = "http")]
-impl NodeStage {
-    pub(crate) fn rpc_addr(&self) -> &str {
-        match self {
-            NodeStage::Starting { rpc_addr, .. } => rpc_addr,
-            NodeStage::Serving(service) => service.rpc_addr(),
-        }
-    }
-}
 
 /// What the node's listeners serve. The code that starts the node updates it.
 pub struct Endpoints {
@@ -99,18 +76,19 @@ impl Endpoints {
     }
 
     /// Ends the startup stage. From now on, the listeners serve all client APIs and the services that `add` registers.
-    pub fn open(self, service: Service, add: impl FnOnce(Services) -> Services) {
-        let all_services = crate::add_api_services(add(self.guarded_services(Some(service.clone()))), service.clone())
-            .with_kafka(crate::kafka::server(service.clone()));
+    pub fn open(self, node: ServingNode, add: impl FnOnce(Services) -> Services) {
+        let service = node.service.clone();
+        let all_services =
+            crate::grpc::add_api_services(add(self.guarded_services(Some(service.clone()))), node.clone())
+                .with_kafka(crate::kafka::server(service.clone(), node.kafka.clone()));
         let Endpoints { stage, services, healthy, .. } = self;
         services.send(crate::grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
         crate::grpc::spawn_health_reporter(service.clone(), healthy);
-        crate::diagnostics::survey::serve_reports(&service);
-        let announcing = service.clone();
-        spawn_restarting("announcements", move || crate::quotas::exchange_usage(announcing.clone()));
+        crate::native::survey::serve_reports(&service, node.diagnostics.clone());
+        spawn_restarting("announcements", move || crate::service::exchange_usage(service.clone()));
         #[cfg(feature = "http")]
-        spawn_samplers(&service);
-        stage.send(NodeStage::Serving(service));
+        spawn_samplers(&node);
+        stage.send(NodeStage::Serving(node));
     }
 
     /// What a gRPC listener serves.
@@ -126,16 +104,17 @@ impl Endpoints {
 
 /// Starts the tasks that keep the recent history of the traffic and of the groups.
 #[cfg(feature = "http")]
-fn spawn_samplers(service: &Service) {
-    let sampled = service.clone();
-    spawn_restarting("group sampler", move || crate::progress::sampler::sample(sampled.clone()));
-    let sampled = service.clone();
+fn spawn_samplers(node: &ServingNode) {
+    use crate::diagnostics::{activity, progress};
+
+    let ServingNode { service, diagnostics, .. } = node.clone();
+    spawn_restarting("group sampler", move || progress::sampler::sample(service.clone(), diagnostics.clone()));
+    let node = node.clone();
     spawn_restarting("traffic sampler", move || {
-        let service = sampled.clone();
+        let ServingNode { service, diagnostics, .. } = node.clone();
         async move {
-            let traffic = service.traffic().clone();
-            crate::diagnostics::activity::sample(service.activity(), traffic, service.monitor(), service.stopping())
-                .await;
+            let traffic = service.usage().traffic.clone();
+            activity::sample(&diagnostics.activity, traffic, service.monitor(), service.stopping()).await;
         }
     });
 }

@@ -2,73 +2,14 @@
 //!
 //! The translation preserves whether a change may have taken effect: if so, the result is [`ApiError::OutcomeUnknown`].
 
-use crate::native::servers::format_node_id;
-use crate::open::name_or_default;
-use crate::service::Service;
+use crate::ids::format_node_id;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;
-use seedlog_broker::TrimError;
 use seedlog_raft::{ChangeError, ProposeError, ReadError, StopReason};
 use seedlog_state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
-use std::ops::Range;
-
-impl Service {
-    /// Translates the error of a proposal. `topic` is the name of the topic or group for the error message. A full disk
-    /// is logged only once, until records are accepted again.
-    pub(crate) fn propose_error(&self, error: ProposeError, topic: &str) -> ApiError {
-        if let ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
-            && self.note_disk_is_full()
-        {
-            tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
-        }
-        if let ProposeError::Refused(refusal) = error
-            && refusal.is_producer_limit()
-        {
-            self.limit_warnings().log_refusal(refusal);
-        }
-        self.with_unready_reason(from_propose_error(error, name_or_default(topic)))
-    }
-
-    pub(crate) fn read_error(&self, error: ReadError, topic: &str) -> ApiError {
-        self.with_unready_reason(from_read_error(error, name_or_default(topic), self.bookmark()))
-    }
-
-    /// The error for the offset `asked` of a partition that has the offsets `valid`.
-    pub(crate) fn out_of_range(&self, asked: u64, valid: Range<u64>) -> ApiError {
-        ApiError::OffsetOutOfRange { asked, first: valid.start, next: valid.end, bookmark: self.bookmark() }
-    }
-
-    /// Replaces a generic "no leader" or "not ready" error with the specific reason, if the node knows one.
-    fn with_unready_reason(&self, error: ApiError) -> ApiError {
-        let is_vague = matches!(error, ApiError::NoLeader | ApiError::NotReady { .. });
-        match self.monitor().why_not_ready() {
-            Some(why) if is_vague && why != seedlog_raft::NotReadyReason::NoLeader => {
-                ApiError::NotReady { what: why.to_string() }
-            }
-            _ => error,
-        }
-    }
-
-    pub(crate) fn trim_error(&self, error: TrimError, topic: &str) -> ApiError {
-        match error {
-            TrimError::Produce(error) => self.propose_error(error, topic),
-            // The trim is committed; this node did not free the space yet.
-            TrimError::Stopped(_) => ApiError::OutcomeUnknown,
-        }
-    }
-
-    /// Translates the error of a membership change, a leader transfer or a change of the feature level.
-    ///
-    /// `asked` is the node that the request named.
-    pub(crate) fn membership_error(&self, error: ChangeError, asked: Option<u64>) -> ApiError {
-        let status = self.monitor().status();
-        let is_member = |node_id| status.members.iter().any(|member| member.node_id == node_id);
-        self.with_unready_reason(from_change_error(error, asked, is_member))
-    }
-}
 
 /// `asked` is the node that the request named.
-fn from_change_error(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> bool) -> ApiError {
+pub fn from_change_error(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> bool) -> ApiError {
     match error {
         ChangeError::NotLeader { .. } => ApiError::NoLeader,
         ChangeError::NoMember { node_id } => ApiError::UnknownServer { id: format_node_id(node_id) },
@@ -101,7 +42,7 @@ fn from_change_error(error: ChangeError, asked: Option<u64>, is_member: impl Fn(
     }
 }
 
-fn from_propose_error(error: ProposeError, topic: &str) -> ApiError {
+pub fn from_propose_error(error: ProposeError, topic: &str) -> ApiError {
     match error {
         ProposeError::Empty => ApiError::EmptyRequest,
         ProposeError::TooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
@@ -177,7 +118,7 @@ fn from_transaction_refusal(bad: BadTransaction) -> ApiError {
     }
 }
 
-fn from_read_error(error: ReadError, topic: &str, bookmark: Option<Bookmark>) -> ApiError {
+pub fn from_read_error(error: ReadError, topic: &str, bookmark: Option<Bookmark>) -> ApiError {
     match error {
         ReadError::OutOfRange { asked, first, next } => ApiError::OffsetOutOfRange { asked, first, next, bookmark },
         ReadError::Deleted => ApiError::TopicDeleted { name: topic.to_owned() },

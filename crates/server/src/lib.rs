@@ -4,21 +4,18 @@
 //! The handlers of all protocols work on a [`Service`]. They check the request and the caller's permission, call the
 //! broker, and translate its result.
 //!
-//! | folder | contents |
-//! |---|---|
-//! | `grpc/`, `http/` | the two transports of `log.v1`; `http/` also has the metrics and the web UI |
-//! | `native/` | the handlers of `log.v1`, which both transports call |
-//! | `kafka/` | the connections and handlers of the Kafka protocol |
-//! | `guard/` | logins and permission checks |
-//! | `access/` | the administration of users and ACLs |
-//! | `quotas/`, `clients/` | byte-rate quotas, and what each client uses of this node |
-//! | `batches/` | validating, decoding and scanning record batches |
-//! | `topics/` | topic settings and automatic topic creation |
-//! | `progress/` | the status of consumer groups, and the last hour of topics and groups |
-//! | `diagnostics/` | readiness, traffic counters and the findings of `seedlog doctor` |
+//! Each row builds only on the rows below it.
 //!
-//! The files at the top level are shared by all protocols. Start with `open.rs` (authorization), `write.rs` and
-//! `read.rs` (the paths of a record), and `endpoints.rs` (what the listeners serve).
+//! | module | contents |
+//! |---|---|
+//! | `endpoints.rs` | what the listeners serve |
+//! | `grpc/`, `http/` | the two transports of `log.v1`; `http/` also has the web UI |
+//! | `native/`, `kafka/` | the handlers of `log.v1`; the connections and handlers of the Kafka protocol |
+//! | `metrics/`, `diagnostics/` | readiness, the status of consumer groups, and the findings of `seedlog doctor` |
+//! | `batches/`, `read.rs`, `write.rs` | the checks of a batch, and the paths of a record |
+//! | `topics/`, `groups.rs`, `transactions.rs`, `access/`, `quotas.rs` | what the protocols share of each feature |
+//! | `service/` | the context of a call: its caller, permissions and quotas |
+//! | `guard/`, `usage/` | logins and access decisions; what the clients use of this node |
 //!
 //! "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 
@@ -29,40 +26,46 @@ mod access;
 mod batches;
 mod call;
 mod client_addrs;
-mod clients;
 mod decoding;
 mod diagnostics;
 mod endpoints;
 mod error;
+mod groups;
 mod grpc;
 mod guard;
 #[cfg(feature = "http")]
 pub mod http;
+mod ids;
 mod kafka;
 mod limits;
-mod native;
-mod open;
 #[cfg(feature = "http")]
-mod progress;
+mod metrics;
+mod native;
 mod quotas;
 mod read;
 #[cfg(test)]
 mod reference;
 mod service;
+mod similar_names;
+mod stage;
 mod stopping;
 #[cfg(all(test, feature = "http"))]
 mod testing;
 mod topics;
+mod transactions;
+mod usage;
 mod write;
 
 pub use client_addrs::{BadClientAddrs, ClientAddrs};
+pub use diagnostics::Diagnostics;
 pub use diagnostics::program::{FILE_DAMAGED, HostProgram, finding};
-pub use endpoints::{Endpoints, NodeStage};
-pub use grpc::add_api_services;
+pub use endpoints::Endpoints;
 pub use guard::PasswordSettings;
+pub use ids::{format_cluster_id, format_node_id};
+pub use kafka::KafkaState;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
-pub use native::servers::{format_cluster_id, format_node_id};
+pub use native::NativeState;
 pub use seedlog_schemas::SchemaRegistry;
-pub use service::{GossipView, GossipViewSource, Service};
+pub use service::{AutoCreate, GossipView, GossipViewSource, Service, ServiceConfig};
+pub use stage::{NodeStage, ServingNode};
 pub use stopping::StopSignal;
-pub use topics::auto_create::AutoCreate;

@@ -37,7 +37,7 @@ pub(crate) struct ProposedWrite {
 
 impl<'a> Write<'a> {
     pub fn new(service: &'a Service, topic: &'a str, append: Append) -> Write<'a> {
-        let bytes = service.traffic().record_request(&append);
+        let bytes = service.usage().traffic.record_request(&append);
         let measurement = WriteMeasurement { records: append.batch.count().into(), bytes, began: clock::now() };
         Write { service, topic, append, measurement }
     }
@@ -77,9 +77,9 @@ fn record_outcome(
     outcome: Result<ProducedBatch, ProposeError>,
 ) -> Result<ProducedBatch, ApiError> {
     let produced = outcome.map_err(|error| service.propose_error(error, topic))?;
-    service.traffic().acks.record_duration(measurement.began.elapsed());
+    service.usage().traffic.acks.record_duration(measurement.began.elapsed());
     if !produced.repeated {
-        service.traffic().produced.add(measurement.records, measurement.bytes);
+        service.usage().traffic.produced.add(measurement.records, measurement.bytes);
         service.note_disk_has_space();
     }
     Ok(produced)

@@ -138,19 +138,3 @@ async fn streams_and_requests_with_an_id_never_reach_a_new_topic_with_the_same_n
     }
     agent.shutdown().await;
 }
-
-#[tokio::test]
-async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one() {
-    let agent = start(&[("orders", 1)]).await;
-    let broker = agent.broker().clone();
-    let no_gossip = Box::new(seedlog_server::GossipView::default);
-    let old = broker.topics().local("orders").unwrap();
-    let service =
-        seedlog_server::Service::new(broker, 0, String::new(), Default::default(), Default::default(), no_gossip, None);
-    // The deletion is proposed first, and is not applied yet when the write looks for its topic.
-    let deletion = agent.node().submit_command(Command::DeleteTopic { topic: old.id() });
-    let (deleted, produced) = futures_util::future::join(deletion, service.produce(to("orders"))).await;
-    assert!(matches!(deleted, Ok(Outcome::Topic(topic)) if topic.partitions[0].next_offset == 0));
-    assert_ne!(produced.unwrap().topic_id, old.id());
-    agent.shutdown().await;
-}

@@ -1,6 +1,10 @@
 //! The handlers of `CreateAcls`, `ListAcls`, `DeleteAcls` and `CheckAccess` in `log.v1.AdminService`. An `Acl` message
 //! of the API corresponds to a [`Binding`] in the replicated state.
 
+use crate::access::change_access;
+use crate::access::check_bindings_apply;
+use crate::access::read_access;
+use crate::access::required_acl;
 use crate::error::malformed;
 use crate::service::Service;
 use seedlog_api::v1::{
@@ -12,56 +16,54 @@ use seedlog_auth::{Identity, Permission, object_of};
 use seedlog_state::access::{AccessChange, Binding, Operation, Principal, ResourceType};
 use std::collections::BTreeSet;
 
-impl Service {
-    pub(crate) async fn create_acls(&self, request: CreateAclsRequest) -> Result<CreateAclsResponse, ApiError> {
-        self.change_access(|access, changes| {
-            self.check_bindings_apply()?;
-            let new = bindings_of(&request.acls)?.into_iter().filter(|binding| !access.has_binding(binding));
-            changes.extend(new.map(AccessChange::AddBinding));
-            Ok(CreateAclsResponse {})
-        })
-        .await
-    }
+pub async fn create_acls(service: &Service, request: CreateAclsRequest) -> Result<CreateAclsResponse, ApiError> {
+    change_access(service, |access, changes| {
+        check_bindings_apply(service)?;
+        let new = bindings_of(&request.acls)?.into_iter().filter(|binding| !access.has_binding(binding));
+        changes.extend(new.map(AccessChange::AddBinding));
+        Ok(CreateAclsResponse {})
+    })
+    .await
+}
 
-    pub(crate) async fn list_acls(&self, request: ListAclsRequest) -> Result<ListAclsResponse, ApiError> {
-        self.required_acl()?;
-        let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
-        let acls = match &*request.principal {
-            "" => access.bindings().map(acl_message).collect(),
-            principal => access.bindings_of(&principal.parse().map_err(malformed)?).map(acl_message).collect(),
-        };
-        Ok(ListAclsResponse { acls })
-    }
+pub async fn list_acls(service: &Service, request: ListAclsRequest) -> Result<ListAclsResponse, ApiError> {
+    required_acl(service)?;
+    let access = read_access(service, Permission::DESCRIBE_ACCESS).await?;
+    let acls = match &*request.principal {
+        "" => access.bindings().map(acl_message).collect(),
+        principal => access.bindings_of(&principal.parse().map_err(malformed)?).map(acl_message).collect(),
+    };
+    Ok(ListAclsResponse { acls })
+}
 
-    pub(crate) async fn delete_acls(&self, request: DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
-        self.change_access(|access, changes| {
-            let mut existing = bindings_of(&request.acls)?;
-            existing.retain(|binding| access.has_binding(binding));
-            let deleted = existing.iter().map(acl_message).collect();
-            changes.extend(existing.into_iter().map(AccessChange::RemoveBinding));
-            Ok(DeleteAclsResponse { deleted })
-        })
-        .await
-    }
+pub async fn delete_acls(service: &Service, request: DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
+    change_access(service, |access, changes| {
+        let mut existing = bindings_of(&request.acls)?;
+        existing.retain(|binding| access.has_binding(binding));
+        let deleted = existing.iter().map(acl_message).collect();
+        changes.extend(existing.into_iter().map(AccessChange::RemoveBinding));
+        Ok(DeleteAclsResponse { deleted })
+    })
+    .await
+}
 
-    /// Reports whether a principal may perform an operation, and which bindings or policy rule allow it.
-    pub(crate) async fn check_access(&self, request: CheckAccessRequest) -> Result<CheckAccessResponse, ApiError> {
-        let acl = self.required_acl()?;
-        let access = self.read_access(Permission::DESCRIBE_ACCESS).await?;
-        let AccessQuery { identity, permission, object } = AccessQuery::of(&request).map_err(malformed)?;
+/// Reports whether a principal may perform an operation, and which bindings or policy rule allow it.
+pub async fn check_access(service: &Service, request: CheckAccessRequest) -> Result<CheckAccessResponse, ApiError> {
+    let acl = required_acl(service)?;
+    let access = read_access(service, Permission::DESCRIBE_ACCESS).await?;
+    let AccessQuery { identity, permission, object } = AccessQuery::of(&request).map_err(malformed)?;
 
-        let mut acls = Vec::new();
-        // Bindings have no effect if the access control model has deny rules.
-        if !acl.can_deny() {
-            for principal in [identity.principal(), Principal::Everyone] {
-                acls.extend(permission.grants(&principal, &object, &access).into_iter().map(acl_message));
-            }
+    let mut acls = Vec::new();
+    // Bindings have no effect if the access control model has deny rules.
+    if !acl.can_deny() {
+        for principal in [identity.principal(), Principal::Everyone] {
+            acls.extend(permission.grants(&principal, &object, &access).into_iter().map(acl_message));
         }
-        let allowed = acl.decide(&identity, permission, &object, &access).is_allowed();
-        let is_unknown_user = identity.user_name().is_some_and(|name| access.user(name).is_none());
-        let policy_rule = acl.allowing_line(&identity, permission, &object).unwrap_or_default();
-        Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user })
     }
+    let allowed = acl.decide(&identity, permission, &object, &access).is_allowed();
+    let is_unknown_user = identity.user_name().is_some_and(|name| access.user(name).is_none());
+    let policy_rule = acl.allowing_line(&identity, permission, &object).unwrap_or_default();
+    Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user })
 }
 
 /// A parsed `CheckAccess` request: does `identity` have `permission` for `object`?

@@ -3,6 +3,7 @@
 //!
 //! Producer timestamps need not ascend, so a lookup has to scan batches, usually those of one segment.
 
+use crate::batches::decode::inspect_batch;
 use crate::batches::scan::{BatchScan, ScannedBatch};
 use crate::read::{Reader, while_running};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
@@ -149,6 +150,6 @@ impl Reader {
             }
             Ok(None)
         };
-        self.service.inspect_batch(stored.batch, find).await
+        inspect_batch(&self.service, stored.batch, find).await
     }
 }

@@ -18,25 +18,23 @@ const SHARED_BYTES_MAX: Threshold = Threshold::new(64 << 10, "small_caches", 256
 /// The cache is searched linearly, so it must stay short.
 const CACHED_BATCHES_MAX: Threshold = Threshold::new(256, "small_caches", 4);
 
-impl Service {
-    /// Runs `read`, which goes through the records of `batch`. Even a small compressed batch can take milliseconds, so
-    /// it is read on a blocking thread, where it cannot delay Raft.
-    pub(crate) async fn inspect_batch<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
-        &self,
-        batch: Batch,
-        read: impl FnOnce(Batch) -> Result<T, E> + Send + 'static,
-    ) -> Result<T, E> {
-        if batch.compression()? == Compression::None {
-            return read(batch);
-        }
-
-        let permit = self.decompression_permits().acquire_owned().await;
-        let read_with_permit = move || {
-            let _permit = permit;
-            read(batch)
-        };
-        blocking(read_with_permit).await
+/// Runs `read`, which goes through the records of `batch`. Even a small compressed batch can take milliseconds, so
+/// it is read on a blocking thread, where it cannot delay Raft.
+pub async fn inspect_batch<T: Send + 'static, E: From<BadBatch> + Send + 'static>(
+    service: &Service,
+    batch: Batch,
+    read: impl FnOnce(Batch) -> Result<T, E> + Send + 'static,
+) -> Result<T, E> {
+    if batch.compression()? == Compression::None {
+        return read(batch);
     }
+
+    let permit = service.decompression_permits().acquire_owned().await;
+    let read_with_permit = move || {
+        let _permit = permit;
+        read(batch)
+    };
+    blocking(read_with_permit).await
 }
 
 /// Decodes batches into records. Recently decompressed batches are cached for clients that read record by record.

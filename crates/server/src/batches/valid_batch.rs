@@ -6,6 +6,7 @@
 use crate::error::malformed;
 use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
 use crate::service::Service;
+use crate::topics::defaults::new_topic_settings;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, ELEMENTS_MAX, HEADERS_MAX, is_type_header};
 use seedlog_broker::Partition;
 use seedlog_records::{BadBatch, Batch, HEADER_BYTES, Record};
@@ -78,7 +79,7 @@ impl ValidBatch {
             return self.check_node_limits(limits, level);
         }
 
-        let of_new_topic = || service.new_topic_settings().write_limits();
+        let of_new_topic = || new_topic_settings(service).write_limits();
         let checked = self.check_limits(partition.map_or_else(of_new_topic, Partition::write_limits), limits, level);
 
         // The retry of a batch that is in the log succeeds, even if a limit has been lowered since.

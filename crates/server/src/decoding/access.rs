@@ -3,28 +3,30 @@
 //! A producer can name any schema id in a record, so the permission to read the record is not enough. The schema must
 //! also have a subject that names a topic that the caller may read, or no topic at all.
 
-use crate::open::name_or_default;
 use crate::service::Service;
+use crate::service::name_or_default;
 use seedlog_api::check_topic_name;
 use seedlog_auth::{EVERY_TOPIC, Permission};
-use seedlog_schemas::{RegistryView, SubjectFilter};
+use seedlog_schemas::{RegistryView, SchemaRegistry, SubjectFilter};
 use std::sync::Arc;
 
-impl Service {
-    /// The node's registry as the caller may see it while it reads `topic`, if the node has one.
-    pub(crate) fn registry_view(&self, topic: &str) -> Option<RegistryView> {
-        let registry = self.schema_registry()?;
-        let filter = (!self.may(Permission::READ, EVERY_TOPIC)).then(|| {
-            let service = self.clone();
-            Arc::new(move |subject: &str| service.may_see_subject(subject)) as Arc<SubjectFilter>
-        });
-        Some(RegistryView { registry, topic: name_or_default(topic).into(), filter })
-    }
+/// The node's registry as the caller may see it while it reads `topic`, if the node has one.
+pub fn registry_view(
+    service: &Service,
+    registry: Option<&Arc<dyn SchemaRegistry>>,
+    topic: &str,
+) -> Option<RegistryView> {
+    let registry = registry?.clone();
+    let filter = (!service.may(Permission::READ, EVERY_TOPIC)).then(|| {
+        let service = service.clone();
+        Arc::new(move |subject: &str| may_see_subject(&service, subject)) as Arc<SubjectFilter>
+    });
+    Some(RegistryView { registry, topic: name_or_default(topic).into(), filter })
+}
 
-    fn may_see_subject(&self, subject: &str) -> bool {
-        let topics = self.monitor().state().topics;
-        topic_of(subject, |name| topics.find(name).is_some()).is_none_or(|topic| self.may(Permission::READ, topic))
-    }
+fn may_see_subject(service: &Service, subject: &str) -> bool {
+    let topics = service.monitor().state().topics;
+    topic_of(subject, |name| topics.find(name).is_some()).is_none_or(|topic| service.may(Permission::READ, topic))
 }
 
 /// The topic that a subject names, by the strategies of Confluent's serializers.

@@ -2,8 +2,8 @@
 //! web UI. Every five seconds, a node asks the others for their counters, and adds a step to its history.
 
 use super::sampling::Ticker;
-use super::traffic::TrafficMetrics;
 use crate::stopping::StopSignal;
+use crate::usage::traffic::TrafficMetrics;
 use seedlog_api::raft_v1::TrafficResponse as Counters;
 use seedlog_raft::Monitor;
 use seedlog_runtime::{Mutex, clock};

@@ -7,70 +7,65 @@ use crate::service::Service;
 use seedlog_api::v1::HeldBack;
 use seedlog_broker::CleanerObstacle;
 
-impl Service {
-    /// Describes the current obstacle, if there is one. Only topics that the caller may see are named.
-    pub(crate) fn held_back(&self) -> Option<HeldBack> {
-        let held = self.broker_status().held_back()?;
-        let topics: Vec<String> = held.topics.into_iter().filter(|topic| self.may_see_topic(topic)).collect();
-        let names = if topics.is_empty() { "topics that you may not use".to_owned() } else { topics.join(", ") };
-        let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
-        let dead = format!("deleted records still take {}", mib(held.dead_bytes));
-        let without_topics = |what: String, advice: &str| HeldBack {
-            bytes: held.dead_bytes,
-            topics: Vec::new(),
-            what,
-            advice: advice.to_owned(),
-        };
-        let (what, remedy) = match held.obstacle {
-            CleanerObstacle::Member { node_id } => {
-                let name = self.monitor().status().members.into_iter().find(|it| it.node_id == node_id)?.name;
-                let what = format!("relocation and compaction are waiting for {name} ({node_id:016x}) to catch up");
-                let advice = "wait; they resume when the node has caught up or proves too slow, or when space runs low";
-                return Some(without_topics(what, advice));
-            }
-            CleanerObstacle::TooSlow { log_bytes, bound_bytes } => {
-                let what = format!(
-                    "the log takes {}, but its live records should need at most {}",
-                    mib(log_bytes),
-                    mib(bound_bytes)
-                );
-                let advice =
-                    "after a large deletion, wait for relocation; otherwise reduce the load or use faster disks";
-                return Some(without_topics(what, advice));
-            }
-            CleanerObstacle::AllLive => (
-                format!(
-                    "the disk is full, and the log has only {} of dead bytes; the largest topics: {names}",
-                    mib(held.dead_bytes)
-                ),
-                "enlarge the disks, or remove the files of other programs",
+/// Describes the current obstacle, if there is one. Only topics that the caller may see are named.
+pub fn held_back(service: &Service) -> Option<HeldBack> {
+    let held = service.broker_status().held_back()?;
+    let topics: Vec<String> = held.topics.into_iter().filter(|topic| service.may_see_topic(topic)).collect();
+    let names = if topics.is_empty() { "topics that you may not use".to_owned() } else { topics.join(", ") };
+    let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
+    let dead = format!("deleted records still take {}", mib(held.dead_bytes));
+    let without_topics = |what: String, advice: &str| HeldBack {
+        bytes: held.dead_bytes,
+        topics: Vec::new(),
+        what,
+        advice: advice.to_owned(),
+    };
+    let (what, remedy) = match held.obstacle {
+        CleanerObstacle::Member { node_id } => {
+            let name = service.monitor().status().members.into_iter().find(|it| it.node_id == node_id)?.name;
+            let what = format!("relocation and compaction are waiting for {name} ({node_id:016x}) to catch up");
+            let advice = "wait; they resume when the node has caught up or proves too slow, or when space runs low";
+            return Some(without_topics(what, advice));
+        }
+        CleanerObstacle::TooSlow { log_bytes, bound_bytes } => {
+            let what = format!(
+                "the log takes {}, but its live records should need at most {}",
+                mib(log_bytes),
+                mib(bound_bytes)
+            );
+            let advice = "after a large deletion, wait for relocation; otherwise reduce the load or use faster disks";
+            return Some(without_topics(what, advice));
+        }
+        CleanerObstacle::AllLive => (
+            format!(
+                "the disk is full, and the log has only {} of dead bytes; the largest topics: {names}",
+                mib(held.dead_bytes)
             ),
-            CleanerObstacle::NoRoom { needed_bytes, room_bytes } => {
-                let needed = mib(needed_bytes);
-                let room = mib(room_bytes);
-                let why = format!(
-                    "a disk has room for {room}, and the oldest segment has {needed} of live records of: {names}"
-                );
-                (format!("{dead}, because {why}"), "free that much on each node's disk, and the leader does the rest")
-            }
-            CleanerObstacle::Damage => (
-                format!("{dead}, because the oldest segment is damaged, and has live records of: {names}"),
-                "wait for the repair, which needs another node with these records",
-            ),
-            CleanerObstacle::Extents => {
-                let max = self.monitor().limits().extents;
-                let why = format!(
-                    "the relocated records have reached the limit of {max} extents; the largest topics: {names}"
-                );
-                (format!("{dead}, because {why}"), "give all nodes more `memory`")
-            }
-        };
+            "enlarge the disks, or remove the files of other programs",
+        ),
+        CleanerObstacle::NoRoom { needed_bytes, room_bytes } => {
+            let needed = mib(needed_bytes);
+            let room = mib(room_bytes);
+            let why =
+                format!("a disk has room for {room}, and the oldest segment has {needed} of live records of: {names}");
+            (format!("{dead}, because {why}"), "free that much on each node's disk, and the leader does the rest")
+        }
+        CleanerObstacle::Damage => (
+            format!("{dead}, because the oldest segment is damaged, and has live records of: {names}"),
+            "wait for the repair, which needs another node with these records",
+        ),
+        CleanerObstacle::Extents => {
+            let max = service.monitor().limits().extents;
+            let why =
+                format!("the relocated records have reached the limit of {max} extents; the largest topics: {names}");
+            (format!("{dead}, because {why}"), "give all nodes more `memory`")
+        }
+    };
 
-        let mut compacted = self.monitor().topics();
-        compacted.retain(|topic| topic.settings.cleanup().compacts);
-        let shrink = how_to_shrink(&topics, |name| compacted.iter().any(|topic| *topic.name == *name));
-        Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{remedy}; or {shrink}") })
-    }
+    let mut compacted = service.monitor().topics();
+    compacted.retain(|topic| topic.settings.cleanup().compacts);
+    let shrink = how_to_shrink(&topics, |name| compacted.iter().any(|topic| *topic.name == *name));
+    Some(HeldBack { bytes: held.dead_bytes, topics, what, advice: format!("{remedy}; or {shrink}") })
 }
 
 /// Returns advice on making `topics` smaller. It never suggests trimming a compacted topic, whose oldest records can be

@@ -3,6 +3,7 @@
 //!
 //! The simulation does not include this service.
 
+use crate::diagnostics::readiness::unready_reasons;
 use crate::service::Service;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
@@ -27,7 +28,7 @@ pub fn add_health(services: Services, service: Option<&Service>, serving: watch:
 pub async fn run(service: Service, serving: watch::Sender<bool>) {
     let checking = async {
         while service.monitor().stop_reason().is_none() {
-            let is_ready = service.unready_reasons().is_empty();
+            let is_ready = unready_reasons(service).is_empty();
             serving.send_if_modified(|was_ready| std::mem::replace(was_ready, is_ready) != is_ready);
             clock::sleep(CHECK_INTERVAL).await;
         }
@@ -47,7 +48,7 @@ struct HealthService {
 
 impl HealthService {
     fn is_serving(&self) -> bool {
-        self.service.as_ref().is_some_and(|service| service.unready_reasons().is_empty())
+        self.service.as_ref().is_some_and(|service| unready_reasons(service).is_empty())
     }
 }
 

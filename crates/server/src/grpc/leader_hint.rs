@@ -1,7 +1,7 @@
 //! The hint `seedlog-leader: ID@HOST:PORT` in the metadata of a follower's response, so that the client can send its
 //! next write to the leader directly. The hint may be outdated.
 
-use crate::native::servers::format_node_id;
+use crate::ids::format_node_id;
 use crate::service::Service;
 use prost::Message;
 use seedlog_api::{ApiError, LEADER};

@@ -1,6 +1,7 @@
 //! The gRPC transport of `log.v1`. It implements tonic's generated service traits by identifying the caller, starting a
-//! [`Call`] for the metrics, and delegating to a handler on [`Service`], most of which are in `native/`.
+//! [`Call`] for the metrics, and delegating to a handler, most of which are in `native/`.
 
+pub(crate) mod admission;
 #[cfg(not(madsim))]
 pub(crate) mod health;
 pub(crate) mod leader_hint;
@@ -12,13 +13,17 @@ pub(crate) mod quota_gate;
 pub(crate) mod reflection;
 
 use crate::call::{self, Call, Method};
+use crate::diagnostics::Diagnostics;
 use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
+use crate::native;
+use crate::native::NativeState;
 use crate::native::backup::backup;
+use crate::native::consume::PartitionConsumer;
 use crate::native::consume_stream::consume_stream;
 use crate::native::produce_stream::run_produce_stream;
 use crate::native::scrub::scrub;
-use crate::read::Reader;
 use crate::service::Service;
+use crate::stage::ServingNode;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use prost::Message;
@@ -41,8 +46,9 @@ use tracing::Instrument as _;
 const QUEUED_RESPONSES_MAX: Threshold = Threshold::new(16, "small_windows", 1);
 
 /// Adds the services of `log.v1` to what a listener serves.
-pub fn add_api_services(services: Services, service: Service) -> Services {
-    let grpc = GrpcHandler { service: service.clone() };
+pub fn add_api_services(services: Services, node: ServingNode) -> Services {
+    let ServingNode { service, native, diagnostics, .. } = node;
+    let grpc = GrpcHandler { service: service.clone(), native, diagnostics };
     let log = LogServer::new(grpc.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -65,6 +71,8 @@ pub fn add_api_services(services: Services, service: Service) -> Services {
 #[derive(Clone)]
 struct GrpcHandler {
     service: Service,
+    native: Arc<NativeState>,
+    diagnostics: Arc<Diagnostics>,
 }
 
 impl GrpcHandler {
@@ -151,22 +159,27 @@ impl Log for GrpcHandler {
         // The simulated transport passes on whole messages, so it has no place for `quota_gate.rs`.
         #[cfg(madsim)]
         self.called_by(&request).wait_for_quota(seedlog_state::quotas::QuotaKind::Producer).await?;
-        self.unary_with_hint(Method::Produce, request, Service::produce).await
+        let handler = async |service: &Service, request| native::produce::produce(service, &self.native, request).await;
+        self.unary_with_hint(Method::Produce, request, handler).await
     }
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Reply<ConsumeResponse> {
         let waits = request.get_ref().wait_ms > 0;
-        let (_, response) = self.unary(Method::Consume, waits, request, Service::consume).await;
+        let handler = async |service: &Service, request| native::consume::consume(service, &self.native, request).await;
+        let (_, response) = self.unary(Method::Consume, waits, request, handler).await;
         Ok(Response::new(wire(response?)?))
     }
 
     async fn search(&self, request: Request<SearchRequest>) -> Reply<SearchResponse> {
-        let (_, response) = self.unary(Method::Search, false, request, Service::search).await;
+        let handler = async |service: &Service, request| native::search::search(service, &self.native, request).await;
+        let (_, response) = self.unary(Method::Search, false, request, handler).await;
         Ok(Response::new(wire(response?)?))
     }
 
     async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<ResponseStream<ConsumeResponse>> {
-        let tail = async |service, request| consume_stream(Reader::open(&service, &request).await?, request).await;
+        let tail = async |service, request| {
+            consume_stream(PartitionConsumer::open(&service, &self.native, &request).await?, request).await
+        };
         let mut response = self.stream(Method::ConsumeStream, request, tail).await?;
         if let Some(bookmark) = self.service.bookmark() {
             let value = bookmark.to_string().parse().expect("a bookmark is ASCII");
@@ -182,22 +195,22 @@ impl Log for GrpcHandler {
         let service = self.called_by(&request).in_stream();
         let requests = wire_stream(request.into_inner()).map_err(malformed_if_undecodable);
         let (sender, responses) = mpsc::channel(QUEUED_RESPONSES_MAX.get());
-        seedlog_runtime::spawn(run_produce_stream(service.clone(), requests, sender));
+        seedlog_runtime::spawn(run_produce_stream(service.clone(), self.native.clone(), requests, sender));
         let responses = Response::new(wire_stream(ReceiverStream::new(responses)).boxed());
         Ok(leader_hint::with_hint(&service, responses))
     }
 
     async fn register_producer(&self, request: Request<RegisterProducerRequest>) -> Reply<RegisterProducerResponse> {
-        self.unary_with_hint(Method::RegisterProducer, request, Service::register_producer).await
+        self.unary_with_hint(Method::RegisterProducer, request, native::produce::register_producer).await
     }
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Reply<GetServersResponse> {
-        let (service, response) =
-            self.unary(Method::GetServers, false, request, async |service, _| service.get_servers().await).await;
+        let handler = async |service: &Service, _| native::servers::get_servers(service, &self.diagnostics).await;
+        let (service, response) = self.unary(Method::GetServers, false, request, handler).await;
         let Err(ApiError::PermissionDenied { what }) = response else { return Ok(Response::new(wire(response?)?)) };
         // The client of *Distributed Services with Go* waits forever if its resolver gets an error here. Give it this
         // node's address instead, so that it makes its actual call and sees the refusal there.
-        let mut response = Response::new(wire(service.only_this_server())?);
+        let mut response = Response::new(wire(native::servers::only_this_server(&service))?);
         response.metadata_mut().insert_bin(seedlog_api::REFUSAL, MetadataValue::from_bytes(what.as_bytes()));
         Ok(response)
     }
@@ -209,143 +222,152 @@ impl Admin for GrpcHandler {
     type BackupStream = ResponseStream<BackupResponse>;
 
     async fn trim(&self, request: Request<TrimRequest>) -> Reply<TrimResponse> {
-        self.unary_with_hint(Method::Trim, request, Service::trim).await
+        self.unary_with_hint(Method::Trim, request, native::topics::trim).await
     }
 
     async fn continue_at(&self, request: Request<ContinueAtRequest>) -> Reply<ContinueAtResponse> {
-        self.unary_with_hint(Method::ContinueAt, request, Service::continue_at).await
+        self.unary_with_hint(Method::ContinueAt, request, native::topics::continue_at).await
     }
 
     async fn create_topic(&self, request: Request<CreateTopicRequest>) -> Reply<CreateTopicResponse> {
-        self.unary_with_hint(Method::CreateTopic, request, Service::create_topic).await
+        self.unary_with_hint(Method::CreateTopic, request, native::topics::create_topic).await
     }
 
     async fn list_topics(&self, request: Request<ListTopicsRequest>) -> Reply<ListTopicsResponse> {
-        self.unary_with_hint(Method::ListTopics, request, Service::list_topics).await
+        self.unary_with_hint(Method::ListTopics, request, native::topics::list_topics).await
     }
 
     async fn describe_topic(&self, request: Request<DescribeTopicRequest>) -> Reply<DescribeTopicResponse> {
-        self.unary_with_hint(Method::DescribeTopic, request, Service::describe_topic).await
+        self.unary_with_hint(Method::DescribeTopic, request, native::topics::describe_topic).await
     }
 
     async fn set_topic(&self, request: Request<SetTopicRequest>) -> Reply<SetTopicResponse> {
-        self.unary_with_hint(Method::SetTopic, request, Service::set_topic).await
+        self.unary_with_hint(Method::SetTopic, request, native::topics::set_topic).await
     }
 
     async fn get_topic_defaults(&self, request: Request<GetTopicDefaultsRequest>) -> Reply<GetTopicDefaultsResponse> {
-        self.unary_with_hint(Method::GetTopicDefaults, request, Service::get_topic_defaults).await
+        self.unary_with_hint(Method::GetTopicDefaults, request, crate::topics::defaults::get_topic_defaults).await
     }
 
     async fn set_topic_defaults(&self, request: Request<SetTopicDefaultsRequest>) -> Reply<SetTopicDefaultsResponse> {
-        self.unary_with_hint(Method::SetTopicDefaults, request, Service::set_topic_defaults).await
+        self.unary_with_hint(Method::SetTopicDefaults, request, crate::topics::defaults::set_topic_defaults).await
     }
 
     async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Reply<DeleteTopicResponse> {
-        self.unary_with_hint(Method::DeleteTopic, request, Service::delete_topic).await
+        self.unary_with_hint(Method::DeleteTopic, request, native::topics::delete_topic).await
     }
 
     async fn list_transactions(&self, request: Request<ListTransactionsRequest>) -> Reply<ListTransactionsResponse> {
-        self.unary_with_hint(Method::ListTransactions, request, Service::list_transactions).await
+        self.unary_with_hint(Method::ListTransactions, request, native::transactions::list_transactions).await
     }
 
     async fn abort_transaction(&self, request: Request<AbortTransactionRequest>) -> Reply<AbortTransactionResponse> {
-        self.unary_with_hint(Method::AbortTransaction, request, Service::abort_transaction).await
+        self.unary_with_hint(Method::AbortTransaction, request, native::transactions::abort_transaction).await
     }
 
     async fn set_user(&self, request: Request<SetUserRequest>) -> Reply<SetUserResponse> {
-        self.unary_with_hint(Method::SetUser, request, Service::set_user).await
+        self.unary_with_hint(Method::SetUser, request, crate::access::users::set_user).await
     }
 
     async fn list_users(&self, request: Request<ListUsersRequest>) -> Reply<ListUsersResponse> {
-        self.unary_with_hint(Method::ListUsers, request, Service::list_users).await
+        self.unary_with_hint(Method::ListUsers, request, crate::access::users::list_users).await
     }
 
     async fn delete_user(&self, request: Request<DeleteUserRequest>) -> Reply<DeleteUserResponse> {
-        self.unary_with_hint(Method::DeleteUser, request, Service::delete_user).await
+        self.unary_with_hint(Method::DeleteUser, request, crate::access::users::delete_user).await
     }
 
     async fn set_quota(&self, request: Request<SetQuotaRequest>) -> Reply<SetQuotaResponse> {
-        self.unary_with_hint(Method::SetQuota, request, Service::set_quota).await
+        self.unary_with_hint(Method::SetQuota, request, crate::quotas::set_quota).await
     }
 
     async fn list_quotas(&self, request: Request<ListQuotasRequest>) -> Reply<ListQuotasResponse> {
-        self.unary_with_hint(Method::ListQuotas, request, Service::list_quotas).await
+        self.unary_with_hint(Method::ListQuotas, request, crate::quotas::list_quotas).await
     }
 
     async fn list_clients(&self, request: Request<ListClientsRequest>) -> Reply<ListClientsResponse> {
-        self.unary_with_hint(Method::ListClients, request, Service::list_clients).await
+        self.unary_with_hint(Method::ListClients, request, native::clients::list_clients).await
     }
 
     async fn survey_servers(&self, request: Request<SurveyServersRequest>) -> Reply<SurveyServersResponse> {
-        self.unary_with_hint(Method::SurveyServers, request, Service::survey_servers).await
+        let handler = async |service: &Service, request| {
+            native::survey::survey_servers(service, &self.diagnostics, request).await
+        };
+        self.unary_with_hint(Method::SurveyServers, request, handler).await
     }
 
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
-        self.unary_with_hint(Method::CreateAcls, request, Service::create_acls).await
+        self.unary_with_hint(Method::CreateAcls, request, crate::access::acls::create_acls).await
     }
 
     async fn list_acls(&self, request: Request<ListAclsRequest>) -> Reply<ListAclsResponse> {
-        self.unary_with_hint(Method::ListAcls, request, Service::list_acls).await
+        self.unary_with_hint(Method::ListAcls, request, crate::access::acls::list_acls).await
     }
 
     async fn delete_acls(&self, request: Request<DeleteAclsRequest>) -> Reply<DeleteAclsResponse> {
-        self.unary_with_hint(Method::DeleteAcls, request, Service::delete_acls).await
+        self.unary_with_hint(Method::DeleteAcls, request, crate::access::acls::delete_acls).await
     }
 
     async fn check_access(&self, request: Request<CheckAccessRequest>) -> Reply<CheckAccessResponse> {
-        self.unary_with_hint(Method::CheckAccess, request, Service::check_access).await
+        self.unary_with_hint(Method::CheckAccess, request, crate::access::acls::check_access).await
     }
 
     async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
-        self.unary_with_hint(Method::RemoveServer, request, Service::remove_server).await
+        self.unary_with_hint(Method::RemoveServer, request, native::admin::remove_server).await
     }
 
     async fn replace_server(&self, request: Request<ReplaceServerRequest>) -> Reply<ReplaceServerResponse> {
-        self.unary_with_hint(Method::ReplaceServer, request, Service::replace_server).await
+        self.unary_with_hint(Method::ReplaceServer, request, native::admin::replace_server).await
     }
 
     async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> Reply<TransferLeaderResponse> {
-        self.unary_with_hint(Method::TransferLeader, request, Service::transfer_leader).await
+        self.unary_with_hint(Method::TransferLeader, request, native::admin::transfer_leader).await
     }
 
     async fn raise_feature_level(
         &self,
         request: Request<RaiseFeatureLevelRequest>,
     ) -> Reply<RaiseFeatureLevelResponse> {
-        self.unary_with_hint(Method::RaiseFeatureLevel, request, Service::raise_feature_level).await
+        self.unary_with_hint(Method::RaiseFeatureLevel, request, native::admin::raise_feature_level).await
     }
 
     async fn erase_deleted(&self, request: Request<EraseDeletedRequest>) -> Reply<EraseDeletedResponse> {
-        self.unary_with_hint(Method::EraseDeleted, request, Service::erase_deleted).await
+        self.unary_with_hint(Method::EraseDeleted, request, native::erasure::erase_deleted).await
     }
 
     async fn get_erasure(&self, request: Request<GetErasureRequest>) -> Reply<GetErasureResponse> {
-        self.unary_with_hint(Method::GetErasure, request, Service::get_erasure).await
+        self.unary_with_hint(Method::GetErasure, request, native::erasure::get_erasure).await
     }
 
     async fn set_erasure_delay(&self, request: Request<SetErasureDelayRequest>) -> Reply<SetErasureDelayResponse> {
-        self.unary_with_hint(Method::SetErasureDelay, request, Service::set_erasure_delay).await
+        self.unary_with_hint(Method::SetErasureDelay, request, native::erasure::set_erasure_delay).await
     }
 
     async fn report_backup(&self, request: Request<ReportBackupRequest>) -> Reply<ReportBackupResponse> {
-        let report = async |service: &Service, request| service.report_backup(request);
+        let report = async |service: &Service, request| {
+            crate::diagnostics::backup_reports::report_backup(service, &self.diagnostics, request)
+        };
         let (_, response) = self.unary(Method::ReportBackup, false, request, report).await;
         Ok(Response::new(wire(response?)?))
     }
 
     async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
-        let set = async |service: &Service, request| service.set_log_levels(request);
+        let set =
+            async |service: &Service, request| native::diagnose::set_log_levels(service, &self.diagnostics, request);
         let (_, response) = self.unary(Method::SetLogLevels, false, request, set).await;
         Ok(Response::new(wire(response?)?))
     }
 
     async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Reply<DiagnoseResponse> {
-        let (_, response) = self.unary(Method::Diagnose, false, request, Service::diagnose).await;
+        let handler =
+            async |service: &Service, request| native::diagnose::diagnose(service, &self.diagnostics, request).await;
+        let (_, response) = self.unary(Method::Diagnose, false, request, handler).await;
         Ok(Response::new(wire(response?)?))
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Reply<Self::ScrubStream> {
-        self.stream(Method::Scrub, request, async |service, request| scrub(service, request)).await
+        self.stream(Method::Scrub, request, async |service, request| scrub(service, self.diagnostics.clone(), request))
+            .await
     }
 
     async fn backup(&self, request: Request<BackupRequest>) -> Reply<Self::BackupStream> {
@@ -356,23 +378,28 @@ impl Admin for GrpcHandler {
 #[tonic::async_trait]
 impl GroupService for GrpcHandler {
     async fn get_offsets(&self, request: Request<GetOffsetsRequest>) -> Reply<GetOffsetsResponse> {
-        self.unary_with_hint(Method::GetOffsets, request, Service::get_offsets).await
+        self.unary_with_hint(Method::GetOffsets, request, native::groups::get_offsets).await
     }
 
     async fn commit_offsets(&self, request: Request<CommitOffsetsRequest>) -> Reply<CommitOffsetsResponse> {
-        self.unary_with_hint(Method::CommitOffsets, request, Service::commit_offsets).await
+        self.unary_with_hint(Method::CommitOffsets, request, native::groups::commit_offsets).await
     }
 
     async fn list_groups(&self, request: Request<ListGroupsRequest>) -> Reply<ListGroupsResponse> {
-        self.unary_with_hint(Method::ListGroups, request, Service::list_groups).await
+        let handler =
+            async |service: &Service, request| native::groups::list_groups(service, &self.diagnostics, request).await;
+        self.unary_with_hint(Method::ListGroups, request, handler).await
     }
 
     async fn describe_group(&self, request: Request<DescribeGroupRequest>) -> Reply<DescribeGroupResponse> {
-        self.unary_with_hint(Method::DescribeGroup, request, Service::describe_group).await
+        let handler = async |service: &Service, request| {
+            native::groups::describe_group(service, &self.diagnostics, request).await
+        };
+        self.unary_with_hint(Method::DescribeGroup, request, handler).await
     }
 
     async fn delete_group(&self, request: Request<DeleteGroupRequest>) -> Reply<DeleteGroupResponse> {
-        self.unary_with_hint(Method::DeleteGroup, request, Service::delete_group).await
+        self.unary_with_hint(Method::DeleteGroup, request, native::groups::delete_group).await
     }
 }
 

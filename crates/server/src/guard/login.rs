@@ -53,7 +53,7 @@ pub struct ScramLogin {
 
 impl GuardedBroker {
     /// Verifies a PLAIN or Basic login. `password` is the result of parsing the client's message.
-    pub(super) async fn verify(
+    pub async fn verify(
         &self,
         caller: &Caller,
         mechanism: &'static str,
@@ -83,7 +83,7 @@ impl GuardedBroker {
 
     /// Returns the serial number of the user's current credential if this password has already been verified against
     /// it.
-    pub(super) fn remembered_serial(&self, password: &Password) -> Option<u64> {
+    pub fn remembered_serial(&self, password: &Password) -> Option<u64> {
         let store = self.broker.access();
         let access = store.applied();
         let stored = access.user(&password.user)?.newest()?;
@@ -168,7 +168,7 @@ fn failure_reason(serial: u64, bad: BadLogin) -> BadLogin {
 }
 
 /// Returns `caller` with the identity of `user`, which replaces that of any client certificate.
-pub(super) fn as_user(caller: &Caller, user: &str, serial: u64) -> Caller {
+pub fn as_user(caller: &Caller, user: &str, serial: u64) -> Caller {
     let subject = Identity::of_user(user).subject().to_owned();
     let identity = rpc::Identity { subject, is_client: true, is_node: false, credential: Some(serial) };
     Caller { identity: Some(Arc::new(identity)), ..caller.clone() }

@@ -1,5 +1,5 @@
 //! Authenticates callers and checks their permissions. Handlers can reach the broker only through [`GuardedBroker`].
-//! `grpc.rs` has the checks that run before a gRPC request is read, and the other files implement password logins.
+//! The other files implement password logins.
 //!
 //! Users and ACL bindings are replicated, so a node that has lost contact with its cluster may have missed a revocation
 //! or a new permission. Such a node decides a call only if the caller uses a certificate and the local policy file
@@ -7,15 +7,12 @@
 
 mod confirmations;
 mod failed_logins;
-mod grpc;
 mod login;
 mod password_checks;
-mod password_login;
 #[cfg(feature = "http")]
 mod peek;
 
-pub use grpc::{authenticator, guard};
-pub use login::{PasswordSettings, ScramLogin};
+pub use login::{PasswordSettings, ScramLogin, as_user};
 
 use seedlog_api::ApiError;
 use seedlog_auth::{ANY_TOPIC, Acl, CLUSTER, Identity, Permission};
@@ -27,12 +24,15 @@ use seedlog_runtime::rpc::{self, Caller};
 use seedlog_state::access::Access;
 use seedlog_state::owners::PrincipalId;
 use std::future::pending;
+use tokio::sync::Semaphore;
 
 /// Wraps the [`Broker`], so that other modules can reach only its status without a permission check.
 pub struct GuardedBroker {
     broker: Broker,
     pub acl: Option<Acl>,
     pub passwords: PasswordSettings,
+    /// Has one permit, which serializes the changes to users and ACLs that are made through this node.
+    pub access_changes: Semaphore,
     logins: login::LoginState,
 }
 
@@ -41,8 +41,14 @@ pub struct GuardedBroker {
 pub struct RequestBroker(Broker);
 
 impl GuardedBroker {
-    pub fn new(broker: Broker, acl: Option<Acl>) -> GuardedBroker {
-        GuardedBroker { broker, acl, passwords: PasswordSettings::default(), logins: login::LoginState::default() }
+    pub fn new(broker: Broker, acl: Option<Acl>, passwords: PasswordSettings) -> GuardedBroker {
+        GuardedBroker {
+            broker,
+            acl,
+            passwords,
+            access_changes: Semaphore::new(1),
+            logins: login::LoginState::default(),
+        }
     }
 
     /// Health checks and metrics need no permission.
@@ -83,7 +89,7 @@ impl GuardedBroker {
     }
 
     /// Returns the broker if the caller has `permission` for `object`, and the node has room for its connection.
-    /// Handlers call this through `open.rs`.
+    /// Handlers call this through `service/open.rs`.
     pub fn admit<'a>(
         &'a self,
         caller: &Caller,
@@ -172,7 +178,7 @@ fn is_revoked(client: &rpc::Identity, access: &Access) -> bool {
     credentials.is_none_or(|credentials| !credentials.has_serial(serial))
 }
 
-fn stale_state_error() -> ApiError {
+pub fn stale_state_error() -> ApiError {
     let what = "it is out of touch with the cluster, so it cannot check users and ACLs; until then it serves only \
                 certificates that its policy file allows";
     ApiError::NotReady { what: what.to_owned() }

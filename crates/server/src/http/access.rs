@@ -4,6 +4,8 @@
 use super::failure::HttpError;
 use super::query::Query;
 use super::response;
+use crate::access::acls::list_acls;
+use crate::access::users::list_users;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{Acl, ListAclsRequest, ListUsersRequest, User};
@@ -43,14 +45,14 @@ pub fn caller(service: &Service) -> Response {
 }
 
 pub async fn users(service: &Service) -> Result<Response, HttpError> {
-    let list = service.list_users(ListUsersRequest {}).await?;
+    let list = list_users(service, ListUsersRequest {}).await?;
     let users = list.users.into_iter().map(|User { name, mechanisms }| UserOut { name, mechanisms });
     Ok(response::json(&UserListOut { users: users.collect() }))
 }
 
 pub async fn acls(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let principal = query.text("principal").unwrap_or_default().to_owned();
-    let list = service.list_acls(ListAclsRequest { principal }).await?;
+    let list = list_acls(service, ListAclsRequest { principal }).await?;
     Ok(response::json(&AclListOut { acls: list.acls.into_iter().map(acl_json).collect() }))
 }
 

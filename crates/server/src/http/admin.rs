@@ -4,6 +4,7 @@
 use super::body::{Optional, json};
 use super::failure::HttpError;
 use super::response;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
@@ -38,13 +39,14 @@ struct TransferJson {
 
 pub async fn remove_server(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
     let RemoveJson { id } = json(body, REMOVE_SYNTAX)?;
-    service.remove_server(RemoveServerRequest { id: id.clone() }).await?;
+    native::admin::remove_server(service, RemoveServerRequest { id: id.clone() }).await?;
     Ok(response::json(&json!({"id": id})))
 }
 
 pub async fn replace_server(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
     let ReplaceJson { old_id, new_id } = json(body, REPLACE_SYNTAX)?;
-    service.replace_server(ReplaceServerRequest { old_id: old_id.clone(), new_id: new_id.clone() }).await?;
+    native::admin::replace_server(service, ReplaceServerRequest { old_id: old_id.clone(), new_id: new_id.clone() })
+        .await?;
     Ok(response::json(&ReplaceJson { old_id, new_id }))
 }
 
@@ -55,14 +57,14 @@ pub async fn transfer_leader(service: &Service, body: &[u8]) -> Result<Response,
         return Err(ApiError::BadServerId { id: id.clone() }.into());
     }
 
-    let leader = service.transfer_leader(TransferLeaderRequest { id: id.unwrap_or_default() }).await?;
+    let leader = native::admin::transfer_leader(service, TransferLeaderRequest { id: id.unwrap_or_default() }).await?;
     // The id is null if this node does not know the new leader yet.
     let id = if leader.id.is_empty() { None } else { Some(leader.id) };
     Ok(response::json(&json!({"id": id})))
 }
 
 pub async fn raise_level(service: &Service) -> Result<Response, HttpError> {
-    let raised = service.raise_feature_level(RaiseFeatureLevelRequest {}).await?;
+    let raised = native::admin::raise_feature_level(service, RaiseFeatureLevelRequest {}).await?;
     Ok(response::json(&json!({"feature_level": raised.feature_level})))
 }
 

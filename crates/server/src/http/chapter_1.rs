@@ -5,6 +5,8 @@ use super::body::{Object, decode_base64, json};
 use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::response;
+use crate::native;
+use crate::native::NativeState;
 use crate::service::Service;
 use axum::response::Response;
 use base64::Engine as _;
@@ -13,6 +15,7 @@ use bytes::Bytes;
 use seedlog_api::v1::{ConsumeRequest, ProduceRequest, Record};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 const PRODUCE_SYNTAX: &str = r#"{"record":{"value":"<base64>"}}"#;
 const CONSUME_SYNTAX: &str = r#"{"offset":<number>}"#;
@@ -54,15 +57,17 @@ struct RecordOut {
     offset: u64,
 }
 
-pub async fn produce(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+pub async fn produce(service: &Service, native: &NativeState, body: &[u8]) -> Result<Response, HttpError> {
     let record = Some(Record { value: parse_value(body)?, ..Record::default() });
-    let produced = service.produce(ProduceRequest { record, ..ProduceRequest::default() }).await?;
+    let produced =
+        native::produce::produce(service, native, ProduceRequest { record, ..ProduceRequest::default() }).await?;
     Ok(response::json(&ProduceOut { offset: produced.offset }))
 }
 
-pub async fn consume(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
+pub async fn consume(service: &Service, native: &Arc<NativeState>, body: &[u8]) -> Result<Response, HttpError> {
     let offset = parse_offset(body)?;
-    let consumed = service.consume(ConsumeRequest { offset, ..ConsumeRequest::default() }).await?;
+    let consumed =
+        native::consume::consume(service, native, ConsumeRequest { offset, ..ConsumeRequest::default() }).await?;
     Ok(response::json(&record_json(&consumed.record.unwrap_or_default())))
 }
 

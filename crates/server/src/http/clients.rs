@@ -3,13 +3,15 @@
 use super::failure::HttpError;
 use super::query::Query;
 use super::response;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{ClientUsage, ListClientsRequest, Share};
 use serde_json::{Value, json};
 
 pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
-    let list = service.list_clients(ListClientsRequest { all_nodes: query.flag("all_nodes")? }).await?;
+    let list =
+        native::clients::list_clients(service, ListClientsRequest { all_nodes: query.flag("all_nodes")? }).await?;
     Ok(response::json(&json!({
         "clients": Vec::from_iter(list.clients.iter().map(client_json)),
         "omitted_clients": list.omitted_clients,

@@ -3,6 +3,8 @@
 use super::body::json;
 use super::failure::{BadBody, HttpError};
 use super::response;
+use crate::diagnostics::Diagnostics;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{DiagnoseRequest, Finding, SetLogLevelsRequest};
@@ -31,8 +33,8 @@ struct FindingJson {
     advice: String,
 }
 
-pub async fn diagnose(service: &Service) -> Result<Response, HttpError> {
-    let found = service.diagnose(DiagnoseRequest::default()).await?;
+pub async fn diagnose(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
+    let found = native::diagnose::diagnose(service, diagnostics, DiagnoseRequest::default()).await?;
     let findings = found.findings.into_iter().map(finding_json).collect();
     Ok(response::json(&DiagnosisJson { findings, clock_ms: found.clock_ms }))
 }
@@ -43,12 +45,12 @@ fn finding_json(found: Finding) -> FindingJson {
 }
 
 /// Returns the current log filter, by applying an empty list of changes.
-pub fn log_levels(service: &Service) -> Result<Response, HttpError> {
-    apply_levels(service, Vec::new())
+pub fn log_levels(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
+    apply_levels(service, diagnostics, Vec::new())
 }
 
-pub fn set_log_levels(service: &Service, body: &[u8]) -> Result<Response, HttpError> {
-    apply_levels(service, parse_levels(body)?)
+pub fn set_log_levels(service: &Service, diagnostics: &Diagnostics, body: &[u8]) -> Result<Response, HttpError> {
+    apply_levels(service, diagnostics, parse_levels(body)?)
 }
 
 pub(super) fn parse_levels(body: &[u8]) -> Result<Vec<String>, BadBody> {
@@ -56,7 +58,7 @@ pub(super) fn parse_levels(body: &[u8]) -> Result<Vec<String>, BadBody> {
     Ok(levels)
 }
 
-fn apply_levels(service: &Service, levels: Vec<String>) -> Result<Response, HttpError> {
-    let filter = service.set_log_levels(SetLogLevelsRequest { levels })?.filter;
+fn apply_levels(service: &Service, diagnostics: &Diagnostics, levels: Vec<String>) -> Result<Response, HttpError> {
+    let filter = native::diagnose::set_log_levels(service, diagnostics, SetLogLevelsRequest { levels })?.filter;
     Ok(response::json(&json!({"filter": filter})))
 }

@@ -12,9 +12,10 @@ use super::query::{Query, number};
 use super::records::RecordOut;
 use super::schemas;
 use crate::call::{Call, CallStream};
+use crate::ids::format_cluster_id;
+use crate::native::NativeState;
+use crate::native::consume::PartitionConsumer;
 use crate::native::consume_stream::consume_stream;
-use crate::native::servers::format_cluster_id;
-use crate::read::Reader;
 use crate::service::Service;
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -26,6 +27,7 @@ use seedlog_runtime::clock;
 use serde::Serialize;
 use std::convert::Infallible;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "start", "start_time_ms", "values", "decode"];
@@ -40,6 +42,7 @@ fn at_offset(request: ConsumeRequest, offset: u64) -> ConsumeRequest {
 /// Starts a tail. On success, the event stream takes over `call` and ends it when the stream ends.
 pub async fn tail(
     mut service: Service,
+    native: &Arc<NativeState>,
     topic: String,
     query: &Query,
     headers: &HeaderMap,
@@ -55,14 +58,14 @@ pub async fn tail(
         request.topic_id = Some(id.topic_id);
         request.bookmarks.extend(id.bookmark);
     }
-    let reader = Reader::open(&service, &request).await?;
+    let consumer = PartitionConsumer::open(&service, native, &request).await?;
 
-    let (first, next) = reader.partition.range();
+    let (first, next) = consumer.reader.partition.range();
     // If the tail may have to wait, resolve its start to an offset now, so that a client can reconnect there.
     let is_latest = request.start() == Start::Latest;
     let is_past = request.start() == Start::Time && request.start_time_ms <= clock::wall_ms().cast_signed();
     if is_latest || is_past || (request.start() == Start::Earliest && first == next) {
-        let offset = reader.start(&request).await?;
+        let offset = consumer.start(&request).await?;
         request = at_offset(request, offset);
     }
     // Report a trimmed offset as an HTTP status. After an error event, a browser would reconnect forever.
@@ -73,15 +76,15 @@ pub async fn tail(
     let mut id = EventId {
         next_offset: request.offset,
         cluster: format_cluster_id(service.cluster_id()),
-        topic_id: reader.topic_id,
+        topic_id: consumer.reader.topic_id,
         bookmark: service.bookmark(),
     };
     let waits = is_latest || (request.start() == Start::Offset && request.offset >= next);
     let start_event = (waits && last_id.is_none()).then(|| Event::default().id(id.to_string()));
 
-    let decoding_reader = wants_decoding.then(|| reader.clone());
-    let responses = CallStream::new(consume_stream(reader, request).await?, call.take());
-    let responses = responses.then(move |response| with_decoded(decoding_reader.clone(), response));
+    let decoding_consumer = wants_decoding.then(|| consumer.clone());
+    let responses = CallStream::new(consume_stream(consumer, request).await?, call.take());
+    let responses = responses.then(move |response| with_decoded(decoding_consumer.clone(), response));
     let events = stream::iter(start_event).chain(responses.map(move |response| event(response, &mut id, as_text)));
     let events = events.map(Ok::<_, Infallible>);
     let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL));
@@ -95,14 +98,14 @@ struct TailResponse {
     decoded: Vec<DecodedRecord>,
 }
 
-/// Decodes the record of a response, if there is a `reader`.
+/// Decodes the record of a response, if there is a `consumer`.
 async fn with_decoded(
-    reader: Option<Reader>,
+    consumer: Option<PartitionConsumer>,
     response: Result<ConsumeResponse, ApiError>,
 ) -> Result<TailResponse, ApiError> {
     let consumed = response?;
-    let decoded = match reader {
-        Some(reader) => schemas::decode_first(&reader, consumed.record.as_slice()).await,
+    let decoded = match consumer {
+        Some(consumer) => schemas::decode_first(&consumer, consumed.record.as_slice()).await,
         None => Vec::new(),
     };
     Ok(TailResponse { consumed, decoded })

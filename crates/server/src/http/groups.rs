@@ -5,6 +5,8 @@ use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::Query;
 use super::{access, response};
+use crate::diagnostics::Diagnostics;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
@@ -93,16 +95,18 @@ struct OffsetOut<'a> {
     metadata: &'a str,
 }
 
-pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
+pub async fn list(service: &Service, diagnostics: &Diagnostics, query: &Query) -> Result<Response, HttpError> {
     let after = query.text("after").unwrap_or_default().to_owned();
     let topic = query.text("topic").map(str::to_owned);
-    let list = service.list_groups(ListGroupsRequest { after, topic }).await?;
+    let list = native::groups::list_groups(service, diagnostics, ListGroupsRequest { after, topic }).await?;
     let groups: Vec<_> = list.groups.iter().map(summary).collect();
     Ok(response::json(&GroupListOut { groups, has_more: list.has_more }))
 }
 
-pub async fn describe(service: &Service, name: &str) -> Result<Response, HttpError> {
-    let described = service.describe_group(DescribeGroupRequest { group: decode_name(name)? }).await?;
+pub async fn describe(service: &Service, diagnostics: &Diagnostics, name: &str) -> Result<Response, HttpError> {
+    let described =
+        native::groups::describe_group(service, diagnostics, DescribeGroupRequest { group: decode_name(name)? })
+            .await?;
     let group = described.group.unwrap_or_default();
 
     let partitions = partitions(&group.topics).map(|(topic, it)| PartitionOut {
@@ -128,7 +132,7 @@ pub async fn describe(service: &Service, name: &str) -> Result<Response, HttpErr
 }
 
 pub async fn delete(service: &Service, name: &str) -> Result<Response, HttpError> {
-    service.delete_group(DeleteGroupRequest { group: decode_name(name)?, topic: None }).await?;
+    native::groups::delete_group(service, DeleteGroupRequest { group: decode_name(name)?, topic: None }).await?;
     Ok(response::json(&json!({})))
 }
 
@@ -136,7 +140,9 @@ pub async fn delete(service: &Service, name: &str) -> Result<Response, HttpError
 pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Response, HttpError> {
     let group = decode_name(name)?;
     let topic = query.text("topic").map(str::to_owned);
-    let found = service.get_offsets(GetOffsetsRequest { group, topic, ..GetOffsetsRequest::default() }).await?;
+    let found =
+        native::groups::get_offsets(service, GetOffsetsRequest { group, topic, ..GetOffsetsRequest::default() })
+            .await?;
 
     let offsets = partitions(&found.topics).filter_map(|(topic, it)| {
         let partition = it.partition;
@@ -149,7 +155,7 @@ pub async fn offsets(service: &Service, name: &str, query: &Query) -> Result<Res
 pub async fn commit(service: &Service, name: &str, body: &[u8]) -> Result<Response, HttpError> {
     let request =
         CommitOffsetsRequest { group: decode_name(name)?, topics: parse_offsets(body)?, ..Default::default() };
-    service.commit_offsets(request).await?;
+    native::groups::commit_offsets(service, request).await?;
     Ok(response::json(&json!({})))
 }
 

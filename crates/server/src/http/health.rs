@@ -2,6 +2,8 @@
 
 use super::failure::HttpError;
 use super::response;
+use crate::diagnostics::Diagnostics;
+use crate::diagnostics::readiness::unready_reasons;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_raft::{NotReadyReason, StopReason};
@@ -17,10 +19,10 @@ pub fn live(service: &Service) -> Result<Response, HttpError> {
 }
 
 /// Answers `/readyz`, by the same rule as `grpc.health.v1`. If the node is not ready, the response lists the reasons.
-pub fn ready(service: &Service) -> Result<Response, HttpError> {
-    let reasons = service.unready_reasons();
+pub fn ready(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
+    let reasons = unready_reasons(service);
     if reasons.is_empty() {
-        if service.program().is_some_and(|program| program.is_creating_fixtures()) {
+        if diagnostics.program.as_ref().is_some_and(|program| program.is_creating_fixtures()) {
             return Err(ready_while_starting("it is creating its topics and users".to_owned()));
         }
         return Ok(response::json(&json!({"status": "ready"})));

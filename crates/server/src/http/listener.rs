@@ -6,7 +6,7 @@
 
 use super::hosts::AllowedHosts;
 use super::routes;
-use crate::endpoints::NodeStage;
+use crate::stage::NodeStage;
 use crate::stopping::StopSignal;
 use axum::body::Body;
 use axum::extract::Request;

@@ -1,6 +1,6 @@
 //! Authenticates the requests of the TLS port. The port without TLS never looks at a password.
 
-use crate::endpoints::NodeStage;
+use crate::stage::NodeStage;
 use axum::http::header;
 use axum::http::request::Parts;
 use seedlog_api::ApiError;
@@ -20,7 +20,7 @@ pub async fn authenticate(stage: &NodeStage, parts: &mut Parts) -> Result<(), Ap
     }
     let mut caller: Caller = parts.extensions.get().cloned().unwrap_or_default();
     let service = match stage {
-        NodeStage::Serving(service) => service,
+        NodeStage::Serving(node) => &node.service,
         NodeStage::Starting { .. } if caller.identity.is_some() => return Ok(()),
         NodeStage::Starting { reason, .. } => return Err(ApiError::Starting { what: reason.clone() }),
     };

@@ -4,7 +4,7 @@
 //! Start at [`routes`], which has the table of all paths; `proto/log/v1/openapi.json` documents them. Types named
 //! `...In` and `...Out` are the JSON bodies of requests and responses.
 //!
-//! The simulation does not include HTTP: every route ends at the same method of `Service` as its gRPC call.
+//! The simulation does not include HTTP: every route ends at the same handler as its gRPC call.
 
 mod access;
 mod activity;
@@ -19,18 +19,17 @@ mod failure;
 pub mod fuzzing;
 mod groups;
 mod health;
-mod hosts;
+pub(crate) mod hosts;
 mod integer;
 mod large_body;
 mod listener;
 mod login;
-mod metrics;
 mod openapi;
 mod producers;
 mod query;
 mod records;
-mod response;
-mod routes;
+pub(crate) mod response;
+pub(crate) mod routes;
 mod schemas;
 mod search;
 mod servers;
@@ -40,5 +39,4 @@ mod transactions;
 mod web_ui;
 
 pub use listener::HttpListener;
-pub use metrics::metrics_page;
 pub use tls_port::on_tls_port;

@@ -4,6 +4,7 @@
 use super::failure::{BadBody, HttpError};
 use super::query::number;
 use super::response;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::RegisterProducerRequest;
@@ -14,7 +15,7 @@ use std::ops::RangeInclusive;
 pub const ID_RANGE: RangeInclusive<u64> = 1..=i64::MAX as u64;
 
 pub async fn register(service: &Service) -> Result<Response, HttpError> {
-    let registered = service.register_producer(RegisterProducerRequest {}).await?;
+    let registered = native::produce::register_producer(service, RegisterProducerRequest {}).await?;
     Ok(response::json(&json!({"producer_id": registered.producer_id.to_string()})))
 }
 

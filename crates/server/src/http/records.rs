@@ -7,7 +7,9 @@ use super::query::{BadQuery, Query};
 use super::schemas::{self, DecodedOut};
 use super::{producers, response};
 use crate::limits::Limits;
-use crate::read::Reader;
+use crate::native;
+use crate::native::NativeState;
+use crate::native::consume::PartitionConsumer;
 use crate::service::Service;
 use axum::response::Response;
 use base64::Engine as _;
@@ -19,6 +21,7 @@ use seedlog_api::v1::{
 };
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub const PARAMETERS: &[&str] = &[
@@ -212,21 +215,33 @@ impl RecordOut {
     }
 }
 
-pub async fn produce(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
+pub async fn produce(
+    service: &Service,
+    native: &NativeState,
+    topic: String,
+    query: &Query,
+    body: &[u8],
+) -> Result<Response, HttpError> {
     let request = ProduceRequest { topic, topic_id: query.topic_id()?, ..produce_request(body)? };
-    let ProduceResponse { offset, count, repeated, partition, topic_id, .. } = service.produce(request).await?;
+    let ProduceResponse { offset, count, repeated, partition, topic_id, .. } =
+        native::produce::produce(service, native, request).await?;
     Ok(response::json(&ProduceOut { offset, count, repeated, partition, topic_id }))
 }
 
-pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
+pub async fn consume(
+    service: &Service,
+    native: &Arc<NativeState>,
+    topic: String,
+    query: &Query,
+) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
     let wants_decoding = query.flag("decode")?;
     let request = ConsumeRequest { topic, ..consume_request(query)? };
-    let reader = Reader::open(service, &request).await?;
+    let consumer = PartitionConsumer::open(service, native, &request).await?;
     let waited = request.wait_ms > 0;
-    let topic_id = reader.topic_id;
+    let topic_id = consumer.reader.topic_id;
 
-    let ConsumeResponse { mut records, mut next_offset, .. } = match reader.consume(request).await {
+    let ConsumeResponse { mut records, mut next_offset, .. } = match consumer.consume(request).await {
         // A long poll that times out at the end of the partition is not an error: the client just polls again.
         Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
             return Ok(response::json(&ConsumeOut { records: Vec::new(), next_offset: next, topic_id }));
@@ -236,7 +251,7 @@ pub async fn consume(service: &Service, topic: String, query: &Query) -> Result<
 
     let mut decoded = Vec::new();
     if wants_decoding {
-        decoded = schemas::decode_first(&reader, &records).await;
+        decoded = schemas::decode_first(&consumer, &records).await;
         next_offset = records.get(decoded.len()).map_or(next_offset, |left_out| left_out.offset);
         records.truncate(decoded.len());
     }

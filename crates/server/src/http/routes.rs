@@ -6,12 +6,13 @@ use super::hosts::AllowedHosts;
 use super::large_body;
 use super::query::Query;
 use super::{
-    access, activity, admin, chapter_1, clients, diagnose, events, groups, health, login, metrics, openapi, producers,
-    records, response, schemas, search, servers, topics, transactions, web_ui,
+    access, activity, admin, chapter_1, clients, diagnose, events, groups, health, login, openapi, producers, records,
+    response, schemas, search, servers, topics, transactions, web_ui,
 };
 use crate::call::{self, Call};
-use crate::endpoints::NodeStage;
+use crate::metrics;
 use crate::service::Service;
+use crate::stage::{NodeStage, ServingNode};
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
 use axum::http::request::Parts;
@@ -215,8 +216,8 @@ pub fn handle(stage: NodeStage, hosts: &AllowedHosts, mut request: Request) -> B
         // If the process was paused, this request may be stale. So may those pipelined behind it, but they would get a
         // fresh arrival time. Closing the connection discards them.
         if may_be_pipelined
-            && let NodeStage::Serving(service) = &stage
-            && received_at.is_some_and(|at| service.monitor().may_be_stale(at))
+            && let NodeStage::Serving(node) = &stage
+            && received_at.is_some_and(|at| node.service.monitor().may_be_stale(at))
         {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
@@ -251,13 +252,14 @@ async fn route(stage: &NodeStage, hosts: &AllowedHosts, request: Request) -> Res
     }
 
     let endpoint = find_endpoint(parts.uri.path(), &parts.method)?;
-    let mut service = match stage {
-        NodeStage::Serving(service) => service.called_by(parts.extensions.get()),
+    let node = match stage {
+        NodeStage::Serving(node) => node,
         NodeStage::Starting { reason, counters, .. } => {
             return respond_while_starting(endpoint, reason.clone(), counters, &parts);
         }
     };
 
+    let mut service = node.service.called_by(parts.extensions.get());
     let header = |name| parts.headers.get(name)?.to_str().ok();
     let mut call = endpoint.method().map(|method| service.begin_call(method, header));
     if let Some(call) = &call {
@@ -266,7 +268,7 @@ async fn route(stage: &NodeStage, hosts: &AllowedHosts, request: Request) -> Res
     let service = service.expecting_cluster(header(seedlog_api::CLUSTER));
 
     let span = call.as_ref().map_or_else(tracing::Span::none, Call::log_span);
-    let response = serve(endpoint, service, &parts, body, &mut call).instrument(span).await;
+    let response = serve(endpoint, node, service, &parts, body, &mut call).instrument(span).await;
     if let Some(call) = call {
         call.end(response.as_ref().err());
     }
@@ -277,6 +279,7 @@ async fn route(stage: &NodeStage, hosts: &AllowedHosts, request: Request) -> Res
 /// because that call ends only with the event stream.
 async fn serve(
     endpoint: Endpoint,
+    node: &ServingNode,
     service: Service,
     parts: &Parts,
     body: Body,
@@ -297,7 +300,7 @@ async fn serve(
     }
 
     let timeout = RESPONSE_TIMEOUT + wait;
-    match clock::timeout(timeout, dispatch(endpoint, service, parts, &query, body, call)).await {
+    match clock::timeout(timeout, dispatch(endpoint, node, service, parts, &query, body, call)).await {
         Ok(response) => response,
         Err(_) => Err(HttpError::ResponseTimeout { after: timeout, writes: endpoint.writes() }),
     }
@@ -336,31 +339,33 @@ fn respond_while_starting(
         Endpoint::Live => Ok(health::live_while_starting()),
         Endpoint::Ready => Err(health::ready_while_starting(reason)),
         Endpoint::OpenApi => Ok(openapi::document()),
-        Endpoint::Metrics => Ok(metrics::while_starting(counters, &parts.headers)),
+        Endpoint::Metrics => Ok(metrics::while_starting(counters).response(&parts.headers)),
         _ => Err(ApiError::Starting { what: reason }.into()),
     }
 }
 
 async fn dispatch(
     endpoint: Endpoint,
+    node: &ServingNode,
     service: Service,
     parts: &Parts,
     query: &Query,
     body: Bytes,
     call: &mut Option<Call>,
 ) -> Result<Response, HttpError> {
+    let ServingNode { native, diagnostics, .. } = node;
     let name = split_at_name(parts.uri.path()).name;
     let topic = name.to_owned();
     match endpoint {
-        Endpoint::ProduceOne => chapter_1::produce(&service, &body).await,
-        Endpoint::ConsumeOne => chapter_1::consume(&service, &body).await,
-        Endpoint::Produce => records::produce(&service, topic, query, &body).await,
-        Endpoint::Consume => records::consume(&service, topic, query).await,
-        Endpoint::Tail => events::tail(service, topic, query, &parts.headers, call).await,
-        Endpoint::Search => search::search(&service, topic, query, &body).await,
-        Endpoint::RecordSchema => schemas::schema(&service, topic, query).await,
-        Endpoint::Servers => servers::servers(&service).await,
-        Endpoint::Health => servers::health(&service).await,
+        Endpoint::ProduceOne => chapter_1::produce(&service, native, &body).await,
+        Endpoint::ConsumeOne => chapter_1::consume(&service, native, &body).await,
+        Endpoint::Produce => records::produce(&service, native, topic, query, &body).await,
+        Endpoint::Consume => records::consume(&service, native, topic, query).await,
+        Endpoint::Tail => events::tail(service, native, topic, query, &parts.headers, call).await,
+        Endpoint::Search => search::search(&service, native, topic, query, &body).await,
+        Endpoint::RecordSchema => schemas::schema(&service, native, topic, query).await,
+        Endpoint::Servers => servers::servers(&service, diagnostics).await,
+        Endpoint::Health => servers::health(&service, diagnostics).await,
         Endpoint::TopicDefaults => topics::defaults(&service).await,
         Endpoint::RegisterProducer => producers::register(&service).await,
         Endpoint::ListTopics => topics::list(&service, query).await,
@@ -369,8 +374,8 @@ async fn dispatch(
         Endpoint::SetTopic => topics::set(&service, topic, query, &body).await,
         Endpoint::DeleteTopic => topics::delete(&service, topic, query).await,
         Endpoint::Trim => topics::trim(&service, topic, query, &body).await,
-        Endpoint::ListGroups => groups::list(&service, query).await,
-        Endpoint::DescribeGroup => groups::describe(&service, name).await,
+        Endpoint::ListGroups => groups::list(&service, diagnostics, query).await,
+        Endpoint::DescribeGroup => groups::describe(&service, diagnostics, name).await,
         Endpoint::DeleteGroup => groups::delete(&service, name).await,
         Endpoint::GetOffsets => groups::offsets(&service, name, query).await,
         Endpoint::CommitOffsets => groups::commit(&service, name, &body).await,
@@ -383,18 +388,18 @@ async fn dispatch(
         Endpoint::ReplaceServer => admin::replace_server(&service, &body).await,
         Endpoint::TransferLeader => admin::transfer_leader(&service, &body).await,
         Endpoint::RaiseLevel => admin::raise_level(&service).await,
-        Endpoint::Diagnose => diagnose::diagnose(&service).await,
-        Endpoint::Activity => activity::of_cluster(&service),
-        Endpoint::TopicActivity => activity::of_topic(&service, name, query).await,
-        Endpoint::GroupActivity => activity::of_group(&service, &groups::decode_name(name)?),
-        Endpoint::LogLevels => diagnose::log_levels(&service),
-        Endpoint::SetLogLevels => diagnose::set_log_levels(&service, &body),
+        Endpoint::Diagnose => diagnose::diagnose(&service, diagnostics).await,
+        Endpoint::Activity => activity::of_cluster(&service, diagnostics),
+        Endpoint::TopicActivity => activity::of_topic(&service, diagnostics, name, query).await,
+        Endpoint::GroupActivity => activity::of_group(&service, diagnostics, &groups::decode_name(name)?),
+        Endpoint::LogLevels => diagnose::log_levels(&service, diagnostics),
+        Endpoint::SetLogLevels => diagnose::set_log_levels(&service, diagnostics, &body),
         Endpoint::OpenApi => Ok(openapi::document()),
         Endpoint::Live => health::live(&service),
-        Endpoint::Ready => health::ready(&service),
+        Endpoint::Ready => health::ready(&service, diagnostics),
         Endpoint::Metrics => match query.text("topic") {
-            Some(topic) => Ok(metrics::of_partitions(&service, topic, &parts.headers)?),
-            None => Ok(metrics::metrics(&service, &parts.headers).await),
+            Some(topic) => Ok(metrics::of_partitions(&service, topic)?.response(&parts.headers)),
+            None => Ok(metrics::page(&service, diagnostics).await.response(&parts.headers)),
         },
     }
 }

@@ -7,10 +7,12 @@
 use super::failure::HttpError;
 use super::query::{BadQuery, Query};
 use super::response;
+use crate::decoding::access::registry_view;
 use crate::decoding::{decode_record, decoded_bytes};
 use crate::error::malformed;
 use crate::limits::READ_BYTES_MAX;
-use crate::read::Reader;
+use crate::native::NativeState;
+use crate::native::consume::PartitionConsumer;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
@@ -19,6 +21,7 @@ use seedlog_runtime::blocking;
 use seedlog_schemas::{Decoder, RecordPart, schema_id};
 use serde::Serialize;
 use serde_json::json;
+use std::sync::Arc;
 
 pub const PARAMETERS: &[&str] = &["topic_id", "partition", "offset", "of"];
 
@@ -41,14 +44,14 @@ impl From<DecodedData> for DecodedOut {
 }
 
 /// Decodes as many of `records` as fit into a response, and at least the first.
-pub async fn decode_first(reader: &Reader, records: &[Record]) -> Vec<DecodedRecord> {
+pub async fn decode_first(consumer: &PartitionConsumer, records: &[Record]) -> Vec<DecodedRecord> {
     let names_schema = |record: &Record| record.key.iter().chain([&record.value]).any(|it| schema_id(it).is_some());
     if !records.iter().any(names_schema) {
         return vec![DecodedRecord::default(); records.len()];
     }
 
     let records = records.to_vec();
-    with_decoder(reader, move |decoder| {
+    with_decoder(consumer, move |decoder| {
         let mut all = Vec::new();
         let mut bytes = 0;
         for record in &records {
@@ -64,15 +67,20 @@ pub async fn decode_first(reader: &Reader, records: &[Record]) -> Vec<DecodedRec
     .await
 }
 
-pub async fn schema(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
+pub async fn schema(
+    service: &Service,
+    native: &Arc<NativeState>,
+    topic: String,
+    query: &Query,
+) -> Result<Response, HttpError> {
     let part_name = query.choice("of", &["key", "value"])?.unwrap_or("value");
     let request = ConsumeRequest { topic, ..query.start()? };
-    let reader = Reader::open(service, &request).await?;
+    let consumer = PartitionConsumer::open(service, native, &request).await?;
     if query.text("offset").is_none() {
         return Err(BadQuery::Combination { name: "offset", what: "the parameter offset is missing" }.into());
     }
 
-    let record = reader.consume(request).await?.record.unwrap_or_default();
+    let record = consumer.consume(request).await?.record.unwrap_or_default();
     let (part, bytes) = match part_name {
         "key" => (RecordPart::Key, record.key.unwrap_or_default()),
         _ => (RecordPart::Value, record.value),
@@ -81,7 +89,7 @@ pub async fn schema(service: &Service, topic: String, query: &Query) -> Result<R
         return Err(malformed(format!("the {part_name} at offset {} names no schema", record.offset)).into());
     };
 
-    let schema = with_decoder(&reader, move |decoder| decoder.schema(part, id)).await;
+    let schema = with_decoder(&consumer, move |decoder| decoder.schema(part, id)).await;
     let schema = schema.map_err(|error| {
         let what = error.to_string();
         if error.is_denied() { ApiError::PermissionDenied { what } } else { ApiError::Malformed { what } }
@@ -94,11 +102,11 @@ pub async fn schema(service: &Service, topic: String, query: &Query) -> Result<R
 }
 
 async fn with_decoder<T: Send + 'static>(
-    Reader { service, topic, .. }: &Reader,
+    PartitionConsumer { reader, native }: &PartitionConsumer,
     work: impl FnOnce(&mut Decoder) -> T + Send + 'static,
 ) -> T {
-    let permit = service.acquire_search_permit().await;
-    let mut decoder = Decoder::new(service.registry_view(topic));
+    let permit = native.acquire_search_permit().await;
+    let mut decoder = Decoder::new(registry_view(&reader.service, native.schema_registry.as_ref(), &reader.topic));
     blocking(move || {
         // The thread holds the permit even if the request is cancelled.
         let _permit = permit;

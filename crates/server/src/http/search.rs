@@ -7,6 +7,8 @@ use super::integer::Integer;
 use super::query::Query;
 use super::records::{RecordOut, decode_field};
 use super::response;
+use crate::native;
+use crate::native::NativeState;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{SearchOrigin, SearchRange, SearchRequest};
@@ -78,10 +80,16 @@ struct RangeOut {
     origin: Option<OriginJson<u64>>,
 }
 
-pub async fn search(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
+pub async fn search(
+    service: &Service,
+    native: &NativeState,
+    topic: String,
+    query: &Query,
+    body: &[u8],
+) -> Result<Response, HttpError> {
     let as_text = query.values_as_text()?;
     let request = SearchRequest { topic, topic_id: query.topic_id()?, decode: query.flag("decode")?, ..parse(body)? };
-    let step = service.search(request).await?;
+    let step = native::search::search(service, native, request).await?;
 
     let records = RecordOut::all(step.records, step.decoded, as_text);
     let remaining = step.remaining.into_iter().map(|range| RangeOut {

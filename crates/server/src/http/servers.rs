@@ -2,6 +2,8 @@
 
 use super::failure::HttpError;
 use super::response;
+use crate::diagnostics::Diagnostics;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::health::{HealthVerdict, NoReport, NodeRole, NodeStatus, merge_survey};
@@ -76,15 +78,15 @@ struct GossipJson {
     gone_ms: u64,
 }
 
-pub async fn servers(service: &Service) -> Result<Response, HttpError> {
-    let GetServersResponse { servers, non_members } = service.get_servers().await?;
+pub async fn servers(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
+    let GetServersResponse { servers, non_members } = native::servers::get_servers(service, diagnostics).await?;
     let servers = servers.into_iter().map(server_json).collect();
     let non_members = non_members.into_iter().map(non_member_json).collect();
     Ok(response::json(&ServerListJson { servers, non_members }))
 }
 
-pub async fn health(service: &Service) -> Result<Response, HttpError> {
-    let nodes = merge_survey(&service.survey_servers(SurveyServersRequest {}).await?);
+pub async fn health(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
+    let nodes = merge_survey(&native::survey::survey_servers(service, diagnostics, SurveyServersRequest {}).await?);
     let HealthVerdict { state, headline, summary } = HealthVerdict::of(&nodes);
     let nodes = Vec::from_iter(nodes.iter().map(node_health_json));
     Ok(response::json(&json!({ "state": state.name(), "headline": headline, "summary": summary, "nodes": nodes })))

@@ -2,7 +2,7 @@
 
 use super::hosts::AllowedHosts;
 use super::routes;
-use crate::endpoints::NodeStage;
+use crate::stage::NodeStage;
 use axum::body::Body;
 use futures_util::FutureExt as _;
 use seedlog_runtime::rpc::HttpHandler;

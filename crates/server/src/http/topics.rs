@@ -5,7 +5,9 @@ use super::failure::{BadBody, HttpError};
 use super::integer::Integer;
 use super::query::Query;
 use super::{access, producers, response};
+use crate::native;
 use crate::service::Service;
+use crate::topics::defaults::get_topic_defaults;
 use axum::response::Response;
 use seedlog_api::v1::{
     ConfigChange, CreateTopicRequest, DeleteTopicRequest, DescribeTopicRequest, Fencing, GetTopicDefaultsRequest,
@@ -109,13 +111,13 @@ struct ProducerPositionOut {
 pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let after = query.text("after").unwrap_or_default().to_owned();
     let ListTopicsResponse { topics, segments, bytes, live_bytes, relocated_bytes, has_more } =
-        service.list_topics(ListTopicsRequest { after }).await?;
+        native::topics::list_topics(service, ListTopicsRequest { after }).await?;
     let topics = topics.into_iter().map(topic_json).collect();
     Ok(response::json(&TopicListOut { topics, segments, bytes, live_bytes, relocated_bytes, has_more }))
 }
 
 pub async fn defaults(service: &Service) -> Result<Response, HttpError> {
-    let defaults = service.get_topic_defaults(GetTopicDefaultsRequest {}).await?;
+    let defaults = get_topic_defaults(service, GetTopicDefaultsRequest {}).await?;
     let Retention { bytes_max, age_ms_max } = defaults.retention.unwrap_or_default();
     let configs = Vec::from_iter(defaults.configs.into_iter().map(config_json));
     Ok(response::json(&json!({ "bytes_max": bytes_max, "age_ms_max": age_ms_max, "configs": configs })))
@@ -124,15 +126,18 @@ pub async fn defaults(service: &Service) -> Result<Response, HttpError> {
 /// Without a body, the topic gets the default settings.
 pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Response, HttpError> {
     let settings = if body.is_empty() { None } else { Some(parse_change(body)?) };
-    let created = service.create_topic(CreateTopicRequest { topic, settings }).await?;
+    let created = native::topics::create_topic(service, CreateTopicRequest { topic, settings }).await?;
     Ok(response::json(&created.topic.map(topic_json)))
 }
 
 pub async fn describe(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let topic_id = query.topic_id()?;
     let producer_id = query.number("producer_id", producers::ID_RANGE)?.unwrap_or(0);
-    let found =
-        service.describe_topic(DescribeTopicRequest { topic, topic_id, producer_id, ..Default::default() }).await?;
+    let found = native::topics::describe_topic(
+        service,
+        DescribeTopicRequest { topic, topic_id, producer_id, ..Default::default() },
+    )
+    .await?;
 
     let positions =
         found.producer.iter().map(|it| ProducerPositionOut { epoch: it.epoch, next_sequence: it.next_sequence });
@@ -149,12 +154,13 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
 
 pub async fn set(service: &Service, topic: String, query: &Query, body: &[u8]) -> Result<Response, HttpError> {
     let request = SetTopicRequest { topic, topic_id: query.topic_id()?, change: Some(parse_change(body)?) };
-    let changed = service.set_topic(request).await?;
+    let changed = native::topics::set_topic(service, request).await?;
     Ok(response::json(&changed.topic.map(topic_json)))
 }
 
 pub async fn delete(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
-    let deleted = service.delete_topic(DeleteTopicRequest { topic, topic_id: query.topic_id()? }).await?;
+    let deleted =
+        native::topics::delete_topic(service, DeleteTopicRequest { topic, topic_id: query.topic_id()? }).await?;
     Ok(response::json(&deleted.topic.map(topic_json)))
 }
 
@@ -162,7 +168,7 @@ pub async fn trim(service: &Service, topic: String, query: &Query, body: &[u8]) 
     let TrimIn { first_offset: Integer(first_offset), partition } = json(body, TRIM_SYNTAX)?;
     let topic_id = query.topic_id()?;
     let partition = partition.number();
-    let trimmed = service.trim(TrimRequest { topic, topic_id, partition, first_offset }).await?;
+    let trimmed = native::topics::trim(service, TrimRequest { topic, topic_id, partition, first_offset }).await?;
     Ok(response::json(&json!({"first_offset": trimmed.first_offset})))
 }
 

@@ -3,6 +3,7 @@
 use super::failure::HttpError;
 use super::query::Query;
 use super::response;
+use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::v1::{ListTransactionsRequest, Transaction, TransactionTopic};
@@ -32,7 +33,7 @@ struct TopicOut {
 
 pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpError> {
     let after = query.text("after").unwrap_or_default().to_owned();
-    let list = service.list_transactions(ListTransactionsRequest { after }).await?;
+    let list = native::transactions::list_transactions(service, ListTransactionsRequest { after }).await?;
     let transactions = list.transactions.into_iter().map(transaction_json).collect();
     Ok(response::json(&TransactionListOut { transactions, has_more: list.has_more }))
 }

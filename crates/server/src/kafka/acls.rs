@@ -3,6 +3,10 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
+use crate::access::change_access;
+use crate::access::check_bindings_apply;
+use crate::access::read_access;
+use crate::access::required_acl;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -35,8 +39,8 @@ pub async fn describe(handler: &mut Handler, filter: AclFilter) -> DescribeAclsR
 }
 
 async fn find_bindings(handler: &Handler, filter: &AclFilter) -> Result<Vec<AclBinding>, KafkaError> {
-    handler.service.required_acl()?;
-    let access = handler.service.read_access(Permission::DESCRIBE_ACCESS).await?;
+    required_acl(&handler.service)?;
+    let access = read_access(&handler.service, Permission::DESCRIBE_ACCESS).await?;
     Ok(matching_bindings(&access, filter)?.into_iter().map(to_kafka_binding).collect())
 }
 
@@ -44,8 +48,8 @@ async fn find_bindings(handler: &Handler, filter: &AclFilter) -> Result<Vec<AclB
 pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAclsResponse {
     let service = &handler.service;
     let parsed: Vec<_> = request.bindings.into_iter().map(|binding| parse_binding(binding).map_err(invalid)).collect();
-    let created = service.change_access(|access, changes| {
-        service.check_bindings_apply()?;
+    let created = change_access(service, |access, changes| {
+        check_bindings_apply(service)?;
         let new = parsed.iter().flatten().filter(|binding| !access.has_binding(binding));
         changes.extend(new.cloned().map(AccessChange::AddBinding));
         Ok(())
@@ -59,7 +63,7 @@ pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAcls
 /// Removes every binding that matches one of the filters, and reports the matches of each filter.
 pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let service = &handler.service;
-    let deleted = service.change_access(|access, changes| {
+    let deleted = change_access(service, |access, changes| {
         let mut by_filter = Vec::new();
         let mut matches = Vec::new();
         for filter in &request.filters {

@@ -6,8 +6,11 @@ use super::duplicates::DuplicateKeys;
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topics;
+use crate::topics::configs::check_config;
 use crate::topics::configs::key_named;
 use crate::topics::defaults::DefaultChanges;
+use crate::topics::defaults::change_defaults;
+use crate::topics::defaults::check_default;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -96,7 +99,7 @@ async fn alter_defaults(
             let what = format!("{:.64} cannot be changed at run time; expected one of {names}", config.name);
             return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
         };
-        let value = handler.service.check_default(key, operation).map_err(KafkaError::from);
+        let value = check_default(&handler.service, key, operation).map_err(KafkaError::from);
         changes.insert(
             key,
             value.map_err(|error| error.replace_code(ErrorCode::INVALID_CONFIG, ErrorCode::INVALID_REQUEST))?,
@@ -106,7 +109,7 @@ async fn alter_defaults(
     if validate_only || changes.is_empty() {
         return Ok(());
     }
-    handler.service.change_defaults(changes).await.map_err(|error| KafkaError::from(error).for_cluster())
+    change_defaults(&handler.service, changes).await.map_err(|error| KafkaError::from(error).for_cluster())
 }
 
 /// Validates `configs` and adds them to `change`.
@@ -124,7 +127,7 @@ fn topic_change(
             continue;
         }
         let key = key_named(&config.name)?;
-        change.configs.insert(key, handler.service.check_config(key, operation)?);
+        change.configs.insert(key, check_config(&handler.service, key, operation)?);
     }
     Ok(change)
 }

@@ -1,6 +1,6 @@
 //! The nodes as Kafka clients see them. The Raft leader leads all partitions, and the voters are their replicas.
 
-use crate::native::servers::format_node_id;
+use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::v1::{Liveness, Server};
 use seedlog_kafka::messages::Broker;

@@ -5,7 +5,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::native::groups::{by_topic, partition_progress};
+use crate::groups::{by_topic, partition_progress};
 use seedlog_auth::Permission;
 use seedlog_kafka::messages::{
     ByTopic, CommitResult, CommittedOffset, GROUP_LIST_FROM_VERSION, GroupOffsets, GroupOffsetsQuery,

@@ -3,6 +3,7 @@
 //! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
 //! have their responses. A malformed request closes the connection, because the protocol has no response for it.
 
+use super::KafkaState;
 use super::awaited_offsets::AwaitedOffsets;
 use super::fetch::{self, FetchState, FetchingClient};
 use super::frame::{Frame, protocol_error};
@@ -38,16 +39,24 @@ const LINGER_MAX: Duration = Duration::from_secs(1);
 const LOGIN_MAX: Duration = Duration::from_secs(30);
 
 /// Returns the callback that the listener runs for each Kafka connection.
-pub fn server(service: Service) -> KafkaHandler {
-    Arc::new(move |caller, reader, writer| serve(service.called_by(Some(&caller)), reader, writer).boxed())
+pub fn server(service: Service, kafka: Arc<KafkaState>) -> KafkaHandler {
+    Arc::new(move |caller, reader, writer| {
+        serve(service.called_by(Some(&caller)), kafka.clone(), reader, writer).boxed()
+    })
 }
 
-async fn serve(mut service: Service, mut reader: ByteReader, writer: ByteWriter) -> io::Result<()> {
+async fn serve(
+    mut service: Service,
+    kafka: Arc<KafkaState>,
+    mut reader: ByteReader,
+    writer: ByteWriter,
+) -> io::Result<()> {
     service.set_received_at(clock::now());
     let (responses, sending) = ResponseQueue::new(writer, service.limits().in_flight_max);
     let connection = Connection {
         turns: ConnectionTurns::new(service.monitor().applied_index()),
         service,
+        kafka,
         responses,
         writes: ProducePipeline::default(),
         fetches: FetchState::default(),
@@ -68,6 +77,7 @@ async fn discard_input(reader: &mut ByteReader) {
 /// The state that a connection keeps between requests.
 struct Connection {
     service: Service,
+    kafka: Arc<KafkaState>,
     responses: ResponseQueue,
     writes: ProducePipeline,
     fetches: FetchState,
@@ -157,7 +167,8 @@ impl Connection {
 
     /// Dispatches one request, and queues its response.
     async fn handle(&mut self, mut frame: Frame<'_>, leader_change: &LeaderChangeNotice) -> io::Result<()> {
-        let Connection { service, responses, writes, fetches, software, sasl, turns, awaited_offsets, throttle } = self;
+        let Connection { service, kafka, responses, writes, fetches, software, sasl, turns, awaited_offsets, throttle } =
+            self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -193,7 +204,7 @@ impl Connection {
             (|$handler:ident, $request:pat_param| $response:expr) => {
                 async {
                     responses.wait_until_drained().await?;
-                    let mut handler = Handler::begin(service, api, version);
+                    let mut handler = Handler::begin(service, kafka, api, version);
                     let ($request, _charge) = frame.read_message(service).await?;
                     let $handler = &mut handler;
                     let response = Response::new(api, &$response, version, correlation_id, account);
@@ -213,7 +224,7 @@ impl Connection {
         let response = match api {
             Api::Produce => {
                 throttle.wait_before_produce(service, client_id.as_deref().unwrap_or_default()).await?;
-                let handler = Handler::begin(service, api, version);
+                let handler = Handler::begin(service, kafka, api, version);
                 return writes.produce(handler, frame, responses, leader_change, throttle).await;
             }
             Api::ApiVersions => {
@@ -298,7 +309,7 @@ impl Connection {
 mod tests {
     use super::*;
 
-    fn future_bytes<F>(_: fn(Service, ByteReader, ByteWriter) -> F) -> usize {
+    fn future_bytes<F>(_: fn(Service, Arc<KafkaState>, ByteReader, ByteWriter) -> F) -> usize {
         size_of::<F>()
     }
 

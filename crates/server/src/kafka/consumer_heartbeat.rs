@@ -118,7 +118,7 @@ async fn local_changed_matches(
     let pattern = request.pattern.as_ref().or(stored.map(|stored| &stored.pattern));
     let Some(pattern) = pattern.filter(|pattern| !pattern.is_empty()) else { return Ok(None) };
 
-    let matched = service.topic_patterns().matches(pattern, &topics).await;
+    let matched = handler.kafka.topic_patterns.matches(pattern, &topics).await;
     let matched = matched.map_err(|reason| KafkaError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, reason))?;
 
     let mut visible = Vec::new();

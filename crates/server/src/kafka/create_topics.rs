@@ -6,8 +6,9 @@ use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::uuid;
 use super::{replicas, topics};
-use crate::service::Service;
+use crate::topics::configs::check_config;
 use crate::topics::configs::key_named;
+use crate::topics::configs::voter_count;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
@@ -55,20 +56,21 @@ async fn create_one(handler: &Handler, topic: &NewTopic, validate_only: bool) ->
 
 fn initial_settings(handler: &Handler, topic: &NewTopic) -> Result<TopicChange, KafkaError> {
     let service = &handler.service;
-    let (partitions, factor) = partitions_and_factor(service, topic)?;
+    let (partitions, factor) = partitions_and_factor(handler, topic)?;
     let replication_factor = factor.filter(|_| replicas::stores_factors(service));
     let mut change = TopicChange { replication_factor, ..partition_increase(0, partitions)? };
     for Config { name, value } in &topic.configs {
         let key = key_named(name)?;
         let value =
             value.clone().ok_or_else(|| ApiError::InvalidConfig { what: format!("the value of {name} is null") })?;
-        change.configs.insert(key, service.check_config(key, ConfigChange::Set(value))?);
+        change.configs.insert(key, check_config(service, key, ConfigChange::Set(value))?);
     }
     Ok(change)
 }
 
 /// The factor is `None` if the client leaves it to the cluster.
-fn partitions_and_factor(service: &Service, topic: &NewTopic) -> Result<(i32, Option<u16>), KafkaError> {
+fn partitions_and_factor(handler: &Handler, topic: &NewTopic) -> Result<(i32, Option<u16>), KafkaError> {
+    let Handler { service, kafka, .. } = handler;
     let NewTopic { partitions, replication_factor: factor, ref assignments, .. } = *topic;
     if !assignments.is_empty() {
         if partitions != -1 || factor != -1 {
@@ -78,12 +80,12 @@ fn partitions_and_factor(service: &Service, topic: &NewTopic) -> Result<(i32, Op
         return Ok((assignments.len() as i32, Some(replicas::check_for_new_topic(service, assignments)?)));
     }
 
-    let voters = service.voter_count();
+    let voters = voter_count(service);
     if factor != -1 && !(1..=voters as i16).contains(&factor) {
         let what = format!("the replication factor is {factor}, expected -1, or 1 to {voters}: the number of voters");
         return Err(KafkaError::new(ErrorCode::INVALID_REPLICATION_FACTOR, what));
     }
-    let partitions = if partitions == -1 { service.kafka_partitions().cast_signed() } else { partitions };
+    let partitions = if partitions == -1 { kafka.default_partitions.cast_signed() } else { partitions };
     Ok((partitions, factor.try_into().ok()))
 }
 
@@ -100,7 +102,7 @@ fn describe_new_topic(handler: &Handler, info: TopicInfo) -> CreatedTopic {
         name: info.name,
         id,
         partitions: info.partitions.len() as i32,
-        replication_factor: info.settings.replication_factor.map_or(service.voter_count() as i16, u16::cast_signed),
+        replication_factor: info.settings.replication_factor.map_or(voter_count(service) as i16, u16::cast_signed),
         configs: Some(describe_configs::of_topic(service, &info.settings).into_iter().map(shortened).collect()),
         ..CreatedTopic::default()
     }

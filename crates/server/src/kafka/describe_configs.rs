@@ -7,6 +7,10 @@ use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
 use crate::service::Service;
+use crate::topics::configs::default_config;
+use crate::topics::configs::lower_limit_note;
+use crate::topics::configs::voter_count;
+use crate::topics::defaults::new_topic_settings;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -63,8 +67,8 @@ async fn resource_configs(handler: &Handler, resource: &Resource) -> Result<Vec<
             handler.confirm().await.map_err(KafkaError::for_cluster)?;
             match &*resource.name {
                 // This name asks for the defaults that were changed at run time, for all brokers.
-                "" => Ok(of_cluster(&handler.service.new_topic_settings())),
-                id if id.parse::<i32>().is_ok() => Ok(of_broker(&handler.service)),
+                "" => Ok(of_cluster(&new_topic_settings(&handler.service))),
+                id if id.parse::<i32>().is_ok() => Ok(of_broker(handler)),
                 id => {
                     Err(KafkaError::new(ErrorCode::INVALID_REQUEST, format!("the broker id {id:.64} is not a number")))
                 }
@@ -88,7 +92,7 @@ pub fn of_topic(service: &Service, settings: &Settings) -> Vec<DescribedConfig> 
         if definition.broker_name.is_none() || WITHOUT_DEFAULT_SYNONYM.contains(key) {
             described.synonyms.retain(|synonym| synonym.source != DescribedConfig::DEFAULT);
         }
-        let lower_limit = described.config.value.as_ref().and_then(|value| service.lower_limit_note(*key, value));
+        let lower_limit = described.config.value.as_ref().and_then(|value| lower_limit_note(service, *key, value));
         let no_effect = definition.support.reason().map(|reason| format!("Has no effect: {reason}."));
         described.documentation = lower_limit.map(|note| format!("Cannot be honoured: {note}.")).or(no_effect);
         Some(described)
@@ -100,7 +104,7 @@ pub fn of_topic(service: &Service, settings: &Settings) -> Vec<DescribedConfig> 
 fn default_sources(service: &Service, settings: &Settings, key: ConfigKey) -> Vec<Synonym> {
     let name = key.definition().broker_name.unwrap_or_default();
     let of_cluster = settings.inherited(key).map(|value| synonym(name, value, DescribedConfig::OF_CLUSTER));
-    let built_in = service.default_config(key, settings).map(|value| synonym(name, &value, DescribedConfig::DEFAULT));
+    let built_in = default_config(service, key, settings).map(|value| synonym(name, &value, DescribedConfig::DEFAULT));
     of_cluster.into_iter().chain(built_in).collect()
 }
 
@@ -114,19 +118,19 @@ fn of_cluster(settings: &Settings) -> Vec<DescribedConfig> {
 }
 
 /// The node's settings under Kafka's names. Only the cluster's defaults can be altered.
-fn of_broker(service: &Service) -> Vec<DescribedConfig> {
+fn of_broker(Handler { service, kafka, .. }: &Handler) -> Vec<DescribedConfig> {
     let count = ValueType::Int(1, i32::MAX);
     let mut configs = Vec::new();
     for (name, value, value_type) in [
         ("auto.create.topics.enable", service.auto_create().is_enabled.to_string(), ValueType::Boolean),
-        ("num.partitions", service.kafka_partitions().to_string(), count),
-        ("default.replication.factor", service.voter_count().to_string(), count),
+        ("num.partitions", kafka.default_partitions.to_string(), count),
+        ("default.replication.factor", voter_count(service).to_string(), count),
     ] {
         let described = from_sources(name, vec![synonym(name, &value, DescribedConfig::DEFAULT)], value_type);
         configs.extend(described.map(|described| DescribedConfig { read_only: true, ..described }));
     }
 
-    let settings = service.new_topic_settings();
+    let settings = new_topic_settings(service);
     configs.extend(ConfigKey::ALL.iter().filter_map(|key| {
         let definition = key.definition();
         let described =

@@ -4,7 +4,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::native::transactions::{age_ms, topics_of};
+use crate::transactions::{age_ms, topics_of};
 use seedlog_api::v1::TransactionTopic;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;

@@ -6,11 +6,12 @@
 //! Even a small request can have 40,000 parts, so each part must be cheap. The handler yields to other tasks between
 //! parts, logs only the first denied permission, and limits the number of error messages in the response.
 
+use super::KafkaState;
 use super::error::KafkaError;
 use crate::call::{Call, Method};
-use crate::open::{AuthorizedTopic, TargetPartition};
 use crate::read::{ReadLimits, Reader};
 use crate::service::Service;
+use crate::service::{AuthorizedTopic, TargetPartition};
 use seedlog_api::{ApiError, check_group_name, check_topic_name};
 use seedlog_auth::{ANY_TOPIC, Permission};
 use seedlog_broker::{Group, PartitionRead, Topic, Transaction};
@@ -30,6 +31,7 @@ const ERROR_MESSAGES_MAX: usize = 256;
 
 pub struct Handler {
     pub service: Service,
+    pub kafka: Arc<KafkaState>,
     /// The copy of `service` that the readers of this request share.
     readers_service: OnceLock<Arc<Service>>,
     pub api: Api,
@@ -47,10 +49,11 @@ pub struct Handler {
 }
 
 impl Handler {
-    pub fn begin(service: &Service, api: Api, version: i16) -> Handler {
+    pub fn begin(service: &Service, kafka: &Arc<KafkaState>, api: Api, version: i16) -> Handler {
         let call = service.begin_call(Method::Kafka(api), |_| None);
         Handler {
             service: service.clone().in_call(&call),
+            kafka: kafka.clone(),
             readers_service: OnceLock::new(),
             api,
             version,

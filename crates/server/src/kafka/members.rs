@@ -141,7 +141,7 @@ pub async fn call_coordinator(
         return Err(KafkaError::new(error_code_of(refusal), refusal));
     }
 
-    let _call = service.member_calls().begin(&request)?;
+    let _call = handler.kafka.member_calls.begin(&request)?;
     let response = select! {
         response = group.coordinate(request) => response.map_err(|error| service.read_error(error, "")),
         () = closed => Err(ApiError::NoLeader),

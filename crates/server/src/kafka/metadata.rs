@@ -9,7 +9,7 @@ use super::operations;
 use super::replicas::declared_factor;
 use super::topic_id::{resolve_uuid, uuid};
 use super::versions::ClientSoftware;
-use crate::native::servers::format_cluster_id;
+use crate::ids::format_cluster_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
@@ -156,7 +156,7 @@ async fn find_by_name(handler: &Handler, name: &str, creation: &mut AutoCreation
         if let AutoCreation::Failed(error) = creation {
             return Err(error.clone());
         }
-        let created = opened.confirmed_or_created(handler.service.kafka_partitions(), None).await;
+        let created = opened.confirmed_or_created(handler.kafka.default_partitions, None).await;
         found = created.map_err(|error| KafkaError::from(error).with_retry_code(ErrorCode::LEADER_NOT_AVAILABLE));
         if let Err(error) = &found {
             *creation = AutoCreation::Failed(error.clone());

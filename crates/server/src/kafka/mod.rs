@@ -26,12 +26,12 @@ mod frame;
 mod groups;
 mod handler;
 mod leader_change;
-pub(crate) mod member_calls;
+mod member_calls;
 mod members;
 mod metadata;
 mod offsets;
 mod operations;
-pub(crate) mod patterns;
+mod patterns;
 mod produce;
 mod quorum;
 mod quotas;
@@ -48,3 +48,27 @@ mod users;
 mod versions;
 
 pub(crate) use connection::server;
+use member_calls::MemberCalls;
+use patterns::TopicPatterns;
+use std::sync::atomic::AtomicUsize;
+
+/// What the Kafka connections of a node share.
+pub struct KafkaState {
+    /// The partition count of a new topic, unless its creator gives one.
+    default_partitions: u32,
+    member_calls: MemberCalls,
+    topic_patterns: TopicPatterns,
+    /// Spreads redirected fetches over the followers, round-robin.
+    redirect_count: AtomicUsize,
+}
+
+impl KafkaState {
+    pub fn new(default_partitions: u32) -> KafkaState {
+        KafkaState {
+            default_partitions,
+            member_calls: MemberCalls::default(),
+            topic_patterns: TopicPatterns::default(),
+            redirect_count: AtomicUsize::new(0),
+        }
+    }
+}

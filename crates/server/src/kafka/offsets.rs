@@ -8,6 +8,7 @@ use super::error::KafkaError;
 use super::fetch::isolation;
 use super::handler::Handler;
 use crate::batches::by_time::TimestampRange;
+use crate::batches::decode::inspect_batch;
 use crate::batches::scan::{BatchScan, ScannedBatch};
 use crate::read::Reader;
 use crate::service::Service;
@@ -205,5 +206,5 @@ async fn newest_in_batch(
         }
         Ok(newest)
     };
-    service.inspect_batch(stored.batch, find).await
+    inspect_batch(service, stored.batch, find).await
 }

@@ -17,6 +17,7 @@ use super::responses::{Response, ResponseQueue};
 use super::throttle::Throttle;
 use super::transactions;
 use super::turns::ConnectionTurns;
+use crate::batches::decode::inspect_batch;
 use crate::batches::valid_batch::ValidBatch;
 use crate::service::Service;
 use crate::stopping::StopSignal;
@@ -344,7 +345,7 @@ async fn admit_batch(handler: &Handler, topic: &str, number: i32, length: usize)
 async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> Result<Batch, KafkaError> {
     let service = &handler.service;
     let batch = Batch::parse(bytes)?;
-    let examined = service.inspect_batch(batch, ValidBatch::new::<KafkaError>).await;
+    let examined = inspect_batch(service, batch, ValidBatch::new::<KafkaError>).await;
     let valid = examined.map_err(|error| error.replace_code(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
 
     // The topic's limits may have just been raised, so the leader confirms them before a refusal.

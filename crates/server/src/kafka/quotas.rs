@@ -3,6 +3,8 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
+use crate::quotas::change_quotas;
+use crate::quotas::read_quotas;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
@@ -37,7 +39,7 @@ async fn find_entries(
     handler: &mut Handler,
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<QuotaEntry>, KafkaError> {
-    let quotas = handler.service.read_quotas().await.map_err(|error| KafkaError::from(error).for_cluster())?;
+    let quotas = read_quotas(&handler.service).await.map_err(|error| KafkaError::from(error).for_cluster())?;
     let filters = parse_filters(&request.components)?;
     handler.charge_memory(quotas.iter().len() * 4 * ELEMENT_BYTES).await;
     let matching = quotas.iter().filter(|(entity, _)| is_match(entity, &filters, request.is_strict));
@@ -118,7 +120,7 @@ pub async fn alter(handler: &Handler, request: AlterClientQuotasRequest) -> Alte
     }
 
     let is_committed = denial.is_none() && !request.validate_only;
-    let commit_failure = if is_committed { handler.service.change_quotas(changes).await.err() } else { None };
+    let commit_failure = if is_committed { change_quotas(&handler.service, changes).await.err() } else { None };
     let to_kafka = |error: &ApiError| KafkaError::from(error.clone()).for_cluster().for_controller_api();
     let entries = request.entries.into_iter().zip(failures).map(|(alteration, failure)| {
         let failure = denial.as_ref().map(to_kafka).or(failure).or(commit_failure.as_ref().map(to_kafka));

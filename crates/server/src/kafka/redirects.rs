@@ -7,7 +7,9 @@
 //! back when it has fallen behind itself. It names the leader instead of returning an error, after which franz-go would
 //! stay.
 
+use super::KafkaState;
 use super::brokers::{Brokers, single_address};
+use super::handler::Handler;
 use super::versions::ClientSoftware;
 use crate::service::Service;
 use seedlog_raft::{NotReadyReason, broker_id};
@@ -17,6 +19,7 @@ use seedlog_runtime::memory::Charge;
 use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The first version of Fetch with a preferred read replica.
@@ -144,25 +147,27 @@ impl ReadRoute {
 impl Followers {
     /// Picks round-robin. A client sends one fetch at a time to each broker, so it can then process one response while
     /// another follower reads the next. The Java client ignores a broker that is not an online replica of the partition.
-    fn pick(&self, service: &Service, read: PartitionRead) -> Option<i32> {
+    fn pick(&self, kafka: &KafkaState, read: PartitionRead) -> Option<i32> {
         let mut usable = self.brokers.replicas(read.declared_factor, read.number);
         usable.retain(|id| self.ids.contains(id) && self.brokers.is_listed(*id));
         usable.sort_unstable();
-        usable.get(service.next_redirect().checked_rem(usable.len())?).copied()
+        let turn = kafka.redirect_count.fetch_add(1, Ordering::Relaxed);
+        usable.get(turn.checked_rem(usable.len())?).copied()
     }
 }
 
 impl Redirects {
     /// The broker that should serve the partition. `None` if this node does.
-    pub fn target(&mut self, service: &Service, route: &ReadRoute, read: PartitionRead) -> Option<i32> {
+    pub fn target(&mut self, handler: &Handler, route: &ReadRoute, read: PartitionRead) -> Option<i32> {
+        let Handler { service, kafka, .. } = handler;
         let planned = self.returns.get(&read.id).copied();
         let is_due =
             matches!(planned, Some(Return::CaughtUpAt(at) | Return::SentAt(at)) if at.elapsed() >= RETURN_DELAY);
         let is_new_visit = matches!(planned, Some(Return::SentAt(at)) if at.elapsed() >= NEW_VISIT_AFTER);
         match route {
-            ReadRoute::ToRack(followers) => self.send_to_follower(service, followers, read),
+            ReadRoute::ToRack(followers) => self.send_to_follower(kafka, followers, read),
             ReadRoute::ToFollowers(followers) if read.backlog_bytes > 0 && !self.has_failed(read) => {
-                self.send_to_follower(service, followers, read)
+                self.send_to_follower(kafka, followers, read)
             }
             ReadRoute::ToLeader { is_far_behind } if (*is_far_behind || is_new_visit) && read.backlog_bytes > 0 => {
                 self.returns.remove(&read.id);
@@ -199,11 +204,11 @@ impl Redirects {
         self.failed_at.is_some_and(|at| at.elapsed() < PAUSE_AFTER_FAILURE)
     }
 
-    fn send_to_follower(&mut self, service: &Service, followers: &Followers, read: PartitionRead) -> Option<i32> {
+    fn send_to_follower(&mut self, kafka: &KafkaState, followers: &Followers, read: PartitionRead) -> Option<i32> {
         if self.sent.get(&read.id).is_some_and(|sent| sent.at.elapsed() < REDIRECT_INTERVAL_MIN) {
             return None;
         }
-        let follower = followers.pick(service, read)?;
+        let follower = followers.pick(kafka, read)?;
         self.sent.insert(read.id, SentRedirect { at: clock::now(), offset: read.offset });
         Some(follower)
     }

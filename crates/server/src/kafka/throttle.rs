@@ -3,7 +3,7 @@
 //! the response, and a waiting connection holds no memory that others need.
 
 use super::frame::protocol_error;
-use crate::quotas::RECHECK_INTERVAL;
+use crate::service::RECHECK_INTERVAL;
 use crate::service::Service;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::ByteReader;
@@ -38,7 +38,7 @@ impl Throttle {
         let delay = service.charge_quota(kind, client_id, bytes);
         service.record_client_traffic(kind, bytes, delay);
         if !delay.is_zero() {
-            service.throttle_counters().count(kind);
+            service.usage().throttle_counters.count(kind);
             self.mute = Some(Mute { until: clock::now() + delay, kind, client_id: client_id.to_owned() });
         }
         delay.as_millis() as i32

@@ -5,6 +5,8 @@ use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::{ResolvedTopic, resolve_uuid, uuid};
+use crate::native;
+use crate::topics::trim::trim_partition;
 use futures_util::future::join_all;
 use seedlog_api::ApiError;
 use seedlog_api::v1::DeleteTopicRequest;
@@ -82,7 +84,8 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
     let opened = handler.open(Permission::DELETE, &name).await?;
     let current = handler.confirmed_topic(&opened).await?;
     let id = id.unwrap_or(current.id());
-    handler.service.delete_topic(DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) }).await?;
+    native::topics::delete_topic(&handler.service, DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) })
+        .await?;
     Ok(TopicToDelete { name: Some(name), id: uuid(&handler.service, id) })
 }
 
@@ -131,7 +134,7 @@ async fn trim(handler: &Handler, name: &str, number: i32, offset: i64) -> Result
     if asked > next {
         return Err(ApiError::OffsetOutOfRange { asked, first, next, bookmark: None }.into());
     }
-    Ok(handler.service.trim_partition(name, &target, asked).await?)
+    Ok(trim_partition(&handler.service, name, &target, asked).await?)
 }
 
 /// Reports the sizes of the partitions in a single directory, whose path is a placeholder for the real one.

@@ -4,6 +4,8 @@ use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
+use crate::access::change_access;
+use crate::access::read_access;
 use seedlog_auth::{Permission, scram};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -21,7 +23,7 @@ pub async fn describe(
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let mut response = DescribeUserScramCredentialsResponse::default();
-    let access = match handler.service.read_access(Permission::DESCRIBE_ACCESS).await {
+    let access = match read_access(&handler.service, Permission::DESCRIBE_ACCESS).await {
         Ok(access) => access,
         Err(error) => {
             (response.error, response.error_message) = handler.report(Some(KafkaError::from(error).for_cluster()));
@@ -67,7 +69,7 @@ pub async fn alter(handler: &Handler, request: AlterUserScramCredentialsRequest)
     }
 
     let iterations_min = handler.service.guarded_broker().passwords.iterations_min;
-    let altered = handler.service.change_access(|access, changes| {
+    let altered = change_access(&handler.service, |access, changes| {
         let mut failures = Vec::new();
         for (user, asked) in &by_user {
             let planned = asked.plan(user, access, iterations_min);

@@ -3,7 +3,7 @@
 //! The first response announces the index at which the backup ends. If requested entries have been purged, the stream
 //! sends a checkpoint in their place and continues after it.
 
-use crate::native::servers::format_cluster_id;
+use crate::ids::format_cluster_id;
 use crate::service::Service;
 use bytes::BytesMut;
 use futures_util::Stream;

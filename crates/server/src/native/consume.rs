@@ -2,8 +2,9 @@
 //! variant in `consume_stream.rs` builds on this module.
 
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
-use crate::quotas::ClientQuota;
+use crate::native::NativeState;
 use crate::read::{ReadLimits, Reader, record_count_from};
+use crate::service::ClientQuota;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
@@ -17,16 +18,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::Instrument as _;
 
-impl Service {
-    /// Returns the record, or the records, at the requested start. If there is none yet, waits up to `wait_ms`.
-    ///
-    /// # Errors
-    /// [`ApiError::OffsetOutOfRange`] with the valid range if there is still no record.
-    /// [`ApiError::RecordRemoved`] if the request asks for the single record at an offset in a gap.
-    pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
-        let reader = Reader::open(self, &request).await?;
-        reader.consume(request).await
-    }
+/// Returns the record, or the records, at the requested start. If there is none yet, waits up to `wait_ms`.
+///
+/// # Errors
+/// [`ApiError::OffsetOutOfRange`] with the valid range if there is still no record.
+/// [`ApiError::RecordRemoved`] if the request asks for the single record at an offset in a gap.
+pub async fn consume(
+    service: &Service,
+    native: &Arc<NativeState>,
+    request: ConsumeRequest,
+) -> Result<ConsumeResponse, ApiError> {
+    PartitionConsumer::open(service, native, &request).await?.consume(request).await
 }
 
 /// The result of a read. It has no record if the read has found only a gap.
@@ -36,14 +38,26 @@ pub(crate) struct ChargedResponse {
     pub charge: Charge,
 }
 
-impl Reader {
-    /// Checks the caller's permission and the request, and returns a reader for the requested partition.
-    pub async fn open(service: &Service, request: &ConsumeRequest) -> Result<Reader, ApiError> {
+/// Serves the consume requests for one partition.
+#[derive(Clone)]
+pub(crate) struct PartitionConsumer {
+    pub reader: Reader,
+    pub native: Arc<NativeState>,
+}
+
+impl PartitionConsumer {
+    /// Checks the caller's permission and the request, and finds the requested partition.
+    pub async fn open(
+        service: &Service,
+        native: &Arc<NativeState>,
+        request: &ConsumeRequest,
+    ) -> Result<PartitionConsumer, ApiError> {
         let opened = service.open(Permission::READ, &request.topic)?;
         service.check_bookmarks(&request.bookmarks).await?;
         check_start(request)?;
         let target = opened.partition(request.topic_id, request.partition).await?;
-        Ok(Reader::new(Arc::new(service.clone()), &request.topic, target, Permission::READ))
+        let reader = Reader::new(Arc::new(service.clone()), &request.topic, target, Permission::READ);
+        Ok(PartitionConsumer { reader, native: native.clone() })
     }
 
     pub async fn consume(&self, request: ConsumeRequest) -> Result<ConsumeResponse, ApiError> {
@@ -51,7 +65,7 @@ impl Reader {
         let may_wait = request.wait_ms > 0;
 
         // A long poll at an offset needs the leader only if no record arrives.
-        if may_wait && shape.is_by_offset && request.offset >= self.end() {
+        if may_wait && shape.is_by_offset && request.offset >= self.reader.end() {
             return self.wait_and_read(request.offset, &request, shape).await;
         }
 
@@ -72,18 +86,18 @@ impl Reader {
         request: &ConsumeRequest,
         shape: ResponseShape,
     ) -> Result<ConsumeResponse, ApiError> {
-        let wait_ms = request.wait_ms.min(self.service.limits().wait_ms_max);
+        let wait_ms = request.wait_ms.min(self.reader.service.limits().wait_ms_max);
         let wait_max = Duration::from_millis(wait_ms.into());
 
         if request.start() == Start::Time {
-            let waited = clock::timeout(wait_max, self.wait_for_time(offset, request.start_time_ms)).await;
+            let waited = clock::timeout(wait_max, self.reader.wait_for_time(offset, request.start_time_ms)).await;
             return match waited {
                 Ok(start) => self.read_at(start?, shape).await,
                 Err(_elapsed) => self.read_now(request, shape).await,
             };
         }
 
-        if let Ok(waited) = clock::timeout(wait_max, self.wait(offset)).await {
+        if let Ok(waited) = clock::timeout(wait_max, self.reader.wait(offset)).await {
             waited?;
         }
         self.read_at(offset, shape).await
@@ -105,10 +119,10 @@ impl Reader {
             return self.read_at(start, shape).await;
         }
 
-        let offsets = self.offsets_since(request.start_time_ms).await?;
+        let offsets = self.reader.offsets_since(request.start_time_ms).await?;
         if offsets.is_empty() {
             // Do not read at the end: a record appended there since may be older than the requested time.
-            return Err(self.service.out_of_range(offsets.end, self.first()..offsets.end));
+            return Err(self.reader.service.out_of_range(offsets.end, self.reader.first()..offsets.end));
         }
         self.read_at(offsets.start, shape).await
     }
@@ -138,10 +152,10 @@ impl Reader {
     /// responses. A suspended read would hold one of the few read permits, as well as memory that is not charged yet.
     /// The task ends as soon as its connection must close.
     pub(crate) async fn fetch(&self, from: u64, shape: ResponseShape) -> Result<ChargedResponse, ApiError> {
-        let reader = self.clone();
+        let consumer = self.clone();
         let reading = async move {
-            let read = pin!(reader.fetch_in_task(from, shape));
-            reader.service.caller().account.while_open(read).await
+            let read = pin!(consumer.fetch_in_task(from, shape));
+            consumer.reader.service.caller().account.while_open(read).await
         };
         match Task::spawn(reading.in_current_span()).await {
             Some(fetched) => fetched,
@@ -150,20 +164,21 @@ impl Reader {
     }
 
     async fn fetch_in_task(&self, from: u64, shape: ResponseShape) -> Result<ChargedResponse, ApiError> {
-        let quota = self.service.wait_for_quota(QuotaKind::Consumer).await?;
+        let quota = self.reader.service.wait_for_quota(QuotaKind::Consumer).await?;
         let quota_bytes = quota.as_ref().map_or(usize::MAX, ClientQuota::response_bytes_max);
         let limits = ReadLimits::for_response(shape.records_max, shape.bytes_max.min(quota_bytes));
-        let account = &self.service.caller().account;
+        let account = &self.reader.service.caller().account;
         // A read past the end asks the leader, and must not delay the other reads of the connection.
-        let _permit = if from < self.end() { account.begin_read().await } else { None };
+        let _permit = if from < self.reader.end() { account.begin_read().await } else { None };
         let mut charge = account.charge(0);
-        let read = self.batches(from, limits, &mut charge, |length| length - HEADER_BYTES).await?;
-        let types = self.partition.timestamp_types();
-        let batches: Vec<StoredBatch> = read.batches.iter().map(|batch| self.to_message(batch, from, &types)).collect();
+        let read = self.reader.batches(from, limits, &mut charge, |length| length - HEADER_BYTES).await?;
+        let types = self.reader.partition.timestamp_types();
+        let batches: Vec<StoredBatch> =
+            read.batches.iter().map(|batch| self.reader.to_message(batch, from, &types)).collect();
 
-        let bookmark = self.service.bookmark();
+        let bookmark = self.reader.service.bookmark();
         let mut response = ConsumeResponse {
-            topic_id: self.topic_id,
+            topic_id: self.reader.topic_id,
             bookmark,
             next_offset: read.next_offset,
             ..ConsumeResponse::default()
@@ -177,8 +192,8 @@ impl Reader {
         } else {
             // Decoded records can take far more memory than their batches, and are charged only afterwards.
             account.wait_for_memory().await;
-            let decoder = self.service.decoder();
-            let decoded = decoder.records(self.partition.id(), &batches, limits.records_max, limits.bytes_max);
+            let decoder = &self.native.decoder;
+            let decoded = decoder.records(self.reader.partition.id(), &batches, limits.records_max, limits.bytes_max);
             let undecodable =
                 |bad| ApiError::Internal { what: format!("a batch at or after offset {from} is invalid: {bad}") };
             (response.records, bytes) = decoded.map_err(undecodable)?;
@@ -192,8 +207,8 @@ impl Reader {
             }
         }
 
-        self.service.traffic().consumed.add(record_count, bytes as u64);
-        self.service.charge_native_call(QuotaKind::Consumer, bytes);
+        self.reader.service.usage().traffic.consumed.add(record_count, bytes as u64);
+        self.reader.service.charge_native_call(QuotaKind::Consumer, bytes);
         let headers: usize = response.records.iter().map(|record| record.headers.len()).sum();
         let elements = response.batches.len() + response.records.len() + headers;
         charge.set(bytes + elements * size_of::<Record>());
@@ -212,9 +227,9 @@ impl Reader {
     pub(crate) async fn start(&self, request: &ConsumeRequest) -> Result<u64, ApiError> {
         match Start::try_from(request.start) {
             Ok(Start::Offset) => Ok(request.offset),
-            Ok(Start::Earliest) => Ok(self.first()),
-            Ok(Start::Latest) => self.confirmed_end().await,
-            Ok(Start::Time) => self.offsets_since(request.start_time_ms).await.map(|offsets| offsets.start),
+            Ok(Start::Earliest) => Ok(self.reader.first()),
+            Ok(Start::Latest) => self.reader.confirmed_end().await,
+            Ok(Start::Time) => self.reader.offsets_since(request.start_time_ms).await.map(|offsets| offsets.start),
             Err(_) => Err(ApiError::Malformed { what: format!("{} is not a valid start", request.start) }),
         }
     }
@@ -287,10 +302,11 @@ mod tests {
     #[tokio::test]
     async fn the_read_of_a_connection_that_must_close_ends_and_keeps_no_batches() {
         let caller = Caller { account: accounts().open(), ..Caller::default() };
-        let service = crate::testing::serving().await.called_by(Some(&caller));
-        assert!(service.consume(ConsumeRequest::default()).await.is_ok());
+        let crate::ServingNode { service, native, .. } = crate::testing::serving().await;
+        let service = service.called_by(Some(&caller));
+        assert!(consume(&service, &native, ConsumeRequest::default()).await.is_ok());
         caller.account.close();
-        let read = clock::timeout(Duration::from_secs(30), service.consume(ConsumeRequest::default())).await;
+        let read = clock::timeout(Duration::from_secs(30), consume(&service, &native, ConsumeRequest::default())).await;
         assert!(matches!(read, Ok(Err(ApiError::NotReady { .. }))), "{read:?}");
     }
 }

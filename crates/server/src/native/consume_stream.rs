@@ -8,9 +8,9 @@
 //! the topic is deleted, and UNAVAILABLE when the node stops or is out of service. An offset past the end is no error:
 //! the stream waits until the partition reaches it.
 
-use crate::diagnostics::traffic::OpenTail;
-use crate::native::consume::{ChargedResponse, ResponseField, ResponseShape, is_start_trimmed};
-use crate::read::{Reader, while_serving};
+use crate::native::consume::{ChargedResponse, PartitionConsumer, ResponseField, ResponseShape, is_start_trimmed};
+use crate::read::while_serving;
+use crate::usage::traffic::OpenTail;
 use futures_util::Stream;
 use futures_util::stream::unfold;
 use seedlog_api::ApiError;
@@ -25,7 +25,7 @@ const READ_AHEAD_BYTES: usize = 64 << 10;
 const READ_AHEAD_RECORDS: usize = 512;
 
 struct Tail {
-    reader: Reader,
+    consumer: PartitionConsumer,
     request: ConsumeRequest,
     shape: ResponseShape,
     /// The next offset to read. None until the start is found.
@@ -47,15 +47,16 @@ struct Tail {
 /// # Errors
 /// If the request is invalid, or if no leader confirms the end. Nothing is read then.
 pub(crate) async fn consume_stream(
-    reader: Reader,
+    consumer: PartitionConsumer,
     request: ConsumeRequest,
 ) -> Result<impl Stream<Item = Result<ConsumeResponse, ApiError>> + Send + 'static, ApiError> {
     let shape = ResponseShape::of(&request, READ_AHEAD_BYTES)?;
-    let next = if request.start() == Start::Latest { Some(reader.start(&request).await?) } else { None };
-    let metrics = reader.service.traffic().begin_tail(reader.partition.id());
+    let next = if request.start() == Start::Latest { Some(consumer.start(&request).await?) } else { None };
+    let reader = &consumer.reader;
+    let metrics = reader.service.usage().traffic.begin_tail(reader.partition.id());
     let buffered = VecDeque::new();
     let tail = Tail {
-        reader,
+        consumer,
         request,
         shape,
         next,
@@ -115,15 +116,15 @@ impl Tail {
         Ok(ConsumeResponse {
             record,
             next_offset: self.position().unwrap_or_default(),
-            topic_id: self.reader.topic_id,
-            bookmark: self.reader.service.bookmark(),
+            topic_id: self.consumer.reader.topic_id,
+            bookmark: self.consumer.reader.service.bookmark(),
             ..ConsumeResponse::default()
         })
     }
 
     /// Reads the next records or gap, waiting for them if necessary. Fails when the node shuts down.
     async fn read(&mut self, shape: ResponseShape) -> Result<ConsumeResponse, ApiError> {
-        let stopping = self.reader.service.stopping().clone();
+        let stopping = self.consumer.reader.service.stopping().clone();
         seedlog_runtime::select! {
             () = stopping.wait() => Err(ApiError::ShuttingDown),
             records = self.wait_and_read(shape) => records,
@@ -137,10 +138,10 @@ impl Tail {
         };
         loop {
             // Records that this node has applied can be read without asking the leader. For later ones, wait.
-            if self.reader.end() <= from && !buggify!("woken_for_nothing") {
-                self.reader.wait(from).await?;
+            if self.consumer.reader.end() <= from && !buggify!("woken_for_nothing") {
+                self.consumer.reader.wait(from).await?;
             }
-            match self.reader.fetch(from, shape).await {
+            match self.consumer.fetch(from, shape).await {
                 Ok(ChargedResponse { response, charge }) => {
                     self.charge = charge;
                     self.next = Some(response.next_offset);
@@ -159,7 +160,8 @@ impl Tail {
 
     /// Sets and returns the offset to start from. Waits if the log has no record of the requested time yet.
     async fn find_start(&mut self) -> Result<u64, ApiError> {
-        let Tail { reader, request, .. } = self;
+        let Tail { consumer, request, .. } = self;
+        let reader = &consumer.reader;
         let mut has_records = false;
         let start = match request.start() {
             Start::Time => {
@@ -178,7 +180,7 @@ impl Tail {
                 has_records = !offsets.is_empty();
                 offsets.start
             }
-            _ => reader.start(request).await?,
+            _ => consumer.start(request).await?,
         };
 
         self.next = Some(start);

@@ -1,7 +1,8 @@
 //! The calls of `log.v1.AdminService` that erase deleted records from the disks.
 
+use crate::diagnostics::erasure::erasure_obstacle;
 use crate::error::malformed;
-use crate::native::servers::format_node_id;
+use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -15,68 +16,66 @@ use seedlog_state::{Command, FeatureLevel};
 
 const DELAY_MS_MIN: u64 = 1000;
 
-impl Service {
-    pub(crate) async fn erase_deleted(&self, _: EraseDeletedRequest) -> Result<EraseDeletedResponse, ApiError> {
-        let node = self.open_erasures().await?;
-        check_erasure_extents(node).map_err(|error| ApiError::ChangeRefused { what: error.to_string() })?;
-        self.change_erasures(node, ErasureChange::Request).await?;
-        Ok(EraseDeletedResponse {})
-    }
+pub async fn erase_deleted(service: &Service, _: EraseDeletedRequest) -> Result<EraseDeletedResponse, ApiError> {
+    let node = open_erasures(service).await?;
+    check_erasure_extents(node).map_err(|error| ApiError::ChangeRefused { what: error.to_string() })?;
+    change_erasures(service, node, ErasureChange::Request).await?;
+    Ok(EraseDeletedResponse {})
+}
 
-    pub(crate) async fn set_erasure_delay(
-        &self,
-        request: SetErasureDelayRequest,
-    ) -> Result<SetErasureDelayResponse, ApiError> {
-        let node = self.open_erasures().await?;
-        let delay_ms = match request {
-            SetErasureDelayRequest { delay_ms: 0, never: true } => None,
-            SetErasureDelayRequest { delay_ms: delay_ms @ DELAY_MS_MIN.., never: false } => Some(delay_ms),
-            _ => return Err(malformed("the delay of an erasure must be either at least one second, or `never`")),
-        };
-        self.change_erasures(node, ErasureChange::SetDelay(delay_ms)).await?;
-        Ok(SetErasureDelayResponse {})
-    }
+pub async fn set_erasure_delay(
+    service: &Service,
+    request: SetErasureDelayRequest,
+) -> Result<SetErasureDelayResponse, ApiError> {
+    let node = open_erasures(service).await?;
+    let delay_ms = match request {
+        SetErasureDelayRequest { delay_ms: 0, never: true } => None,
+        SetErasureDelayRequest { delay_ms: delay_ms @ DELAY_MS_MIN.., never: false } => Some(delay_ms),
+        _ => return Err(malformed("the delay of an erasure must be either at least one second, or `never`")),
+    };
+    change_erasures(service, node, ErasureChange::SetDelay(delay_ms)).await?;
+    Ok(SetErasureDelayResponse {})
+}
 
-    pub(crate) async fn get_erasure(&self, _: GetErasureRequest) -> Result<GetErasureResponse, ApiError> {
-        let monitor = self.open_erasures().await?.monitor();
-        let (erasures, now_ms) = monitor.erasures();
+pub async fn get_erasure(service: &Service, _: GetErasureRequest) -> Result<GetErasureResponse, ApiError> {
+    let monitor = open_erasures(service).await?.monitor();
+    let (erasures, now_ms) = monitor.erasures();
 
-        let mut unerased_members = Vec::new();
-        if let Some(end_index) = erasures.running.map(|running| running.deletions.end_index) {
-            for (member, log) in monitor.member_logs(end_index).await {
-                if log.is_none_or(|log| log.start.first_index < end_index) {
-                    let id = format_node_id(member.node_id);
-                    let remaining_bytes = log.map(|log| log.bytes_before);
-                    unerased_members.push(UnerasedMember { id, name: member.name, remaining_bytes });
-                }
+    let mut unerased_members = Vec::new();
+    if let Some(end_index) = erasures.running.map(|running| running.deletions.end_index) {
+        for (member, log) in monitor.member_logs(end_index).await {
+            if log.is_none_or(|log| log.start.first_index < end_index) {
+                let id = format_node_id(member.node_id);
+                let remaining_bytes = log.map(|log| log.bytes_before);
+                unerased_members.push(UnerasedMember { id, name: member.name, remaining_bytes });
             }
         }
-        Ok(GetErasureResponse {
-            delay_ms: erasures.delay_ms,
-            oldest_deletion_age_ms: erasures.oldest_age_ms(now_ms),
-            is_requested: erasures.is_requested(),
-            is_running: erasures.running.is_some(),
-            unerased_members,
-            obstacle: self.erasure_obstacle().filter(|_| erasures.is_pending()).unwrap_or_default(),
-        })
     }
+    Ok(GetErasureResponse {
+        delay_ms: erasures.delay_ms,
+        oldest_deletion_age_ms: erasures.oldest_age_ms(now_ms),
+        is_requested: erasures.is_requested(),
+        is_running: erasures.running.is_some(),
+        unerased_members,
+        obstacle: erasure_obstacle(service).filter(|_| erasures.is_pending()).unwrap_or_default(),
+    })
+}
 
-    /// Opens the node with all changes that were acknowledged before this call.
-    async fn open_erasures(&self) -> Result<&Node, ApiError> {
-        let node = self.open_cluster()?;
-        self.confirm().await?;
-        let level = node.monitor().level();
-        if level < FeatureLevel::V0_3 {
-            let what = format!(
-                "erasures need feature level {}, and the cluster has level {level}; see `seedlog cluster raise-level`",
-                FeatureLevel::V0_3
-            );
-            return Err(ApiError::ChangeRefused { what });
-        }
-        Ok(node)
+/// Opens the node with all changes that were acknowledged before this call.
+async fn open_erasures(service: &Service) -> Result<&Node, ApiError> {
+    let node = service.open_cluster()?;
+    service.confirm().await?;
+    let level = node.monitor().level();
+    if level < FeatureLevel::V0_3 {
+        let what = format!(
+            "erasures need feature level {}, and the cluster has level {level}; see `seedlog cluster raise-level`",
+            FeatureLevel::V0_3
+        );
+        return Err(ApiError::ChangeRefused { what });
     }
+    Ok(node)
+}
 
-    async fn change_erasures(&self, node: &Node, change: ErasureChange) -> Result<(), ApiError> {
-        node.submit_command(Command::Erasure(change)).await.map(drop).map_err(|error| self.propose_error(error, ""))
-    }
+async fn change_erasures(service: &Service, node: &Node, change: ErasureChange) -> Result<(), ApiError> {
+    node.submit_command(Command::Erasure(change)).await.map(drop).map_err(|error| service.propose_error(error, ""))
 }

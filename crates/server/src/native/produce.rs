@@ -1,11 +1,13 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
+use crate::batches::decode::inspect_batch;
 use crate::batches::valid_batch::ValidBatch;
 use crate::error::malformed;
-use crate::native::bookmarks::bookmark_message;
-use crate::native::partitioning;
-use crate::open::{AuthorizedTopic, TargetPartition};
+use crate::native::NativeState;
+use crate::native::partitioning::{self, RoundRobin};
 use crate::service::Service;
+use crate::service::bookmark_message;
+use crate::service::{AuthorizedTopic, TargetPartition};
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, DEFAULT_TOPIC, encode};
@@ -24,6 +26,7 @@ const GAP_MAX: u32 = i32::MAX as u32;
 /// A produce request with valid fields and records. The topic's limits are checked later, when the partition is chosen.
 pub(crate) struct ValidProduceRequest<'a> {
     service: &'a Service,
+    round_robin: &'a RoundRobin,
     opened: AuthorizedTopic<'a>,
     topic_id: Option<TopicId>,
     partition: Option<u32>,
@@ -33,70 +36,74 @@ pub(crate) struct ValidProduceRequest<'a> {
     _encoding_charge: Charge,
 }
 
-impl Service {
-    /// Appends the record or the batch, all of it or nothing, if the request's conditions hold. Returns when it is
-    /// committed.
-    ///
-    /// # Errors
-    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be
-    /// in the log.
-    pub async fn produce(&self, mut request: ProduceRequest) -> Result<ProduceResponse, ApiError> {
-        let name = std::mem::take(&mut request.topic);
-        let opened = self.open(Permission::WRITE, &name)?;
-        let request = self.validate(opened, request).await?;
-        if self.stopping().is_set() {
-            return Err(ApiError::ShuttingDown);
-        }
-
-        let mut target = request.target().await?;
-        let write = Write::new(self, &name, request.append.clone());
-        let mut outcome = write.commit_with_retries(&target.partition).await;
-
-        // The locally known topic had been deleted, so nothing was appended. A request without a topic id refers to
-        // whichever topic has the name now, so look that up and retry.
-        if matches!(outcome, Err(ApiError::TopicDeleted { .. })) && request.topic_id.is_none() {
-            target = Box::pin(request.confirmed_target()).await?;
-            outcome = write.commit_with_retries(&target.partition).await;
-        }
-        Ok(produce_response(outcome?, &target))
+/// Appends the record or the batch, all of it or nothing, if the request's conditions hold. Returns when it is
+/// committed.
+///
+/// # Errors
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be
+/// in the log.
+pub async fn produce(
+    service: &Service,
+    native: &NativeState,
+    mut request: ProduceRequest,
+) -> Result<ProduceResponse, ApiError> {
+    let name = std::mem::take(&mut request.topic);
+    let opened = service.open(Permission::WRITE, &name)?;
+    let request = validate(service, native, opened, request).await?;
+    if service.stopping().is_set() {
+        return Err(ApiError::ShuttingDown);
     }
 
-    /// Allocates an id for an idempotent producer.
-    ///
-    /// # Errors
-    /// Any [`ApiError`]. A caller can always try again, since an unused id does no harm.
-    pub async fn register_producer(
-        &self,
-        RegisterProducerRequest {}: RegisterProducerRequest,
-    ) -> Result<RegisterProducerResponse, ApiError> {
-        Ok(RegisterProducerResponse { producer_id: self.open_producer().await? })
+    let mut target = request.target().await?;
+    let write = Write::new(service, &name, request.append.clone());
+    let mut outcome = write.commit_with_retries(&target.partition).await;
+
+    // The locally known topic had been deleted, so nothing was appended. A request without a topic id refers to
+    // whichever topic has the name now, so look that up and retry.
+    if matches!(outcome, Err(ApiError::TopicDeleted { .. })) && request.topic_id.is_none() {
+        target = Box::pin(request.confirmed_target()).await?;
+        outcome = write.commit_with_retries(&target.partition).await;
     }
+    Ok(produce_response(outcome?, &target))
+}
 
-    /// Checks the bookmarks, the fields and the records of a request to the topic `opened`.
-    pub(crate) async fn validate<'a>(
-        &'a self,
-        opened: AuthorizedTopic<'a>,
-        request: ProduceRequest,
-    ) -> Result<ValidProduceRequest<'a>, ApiError> {
-        let ProduceRequest { topic_id, partition, mirror_claim, .. } = request;
-        if mirror_claim.is_some() {
-            self.open(Permission::ALTER, opened.name())?;
-        }
-        self.check_bookmarks(&request.bookmarks).await?;
+/// Allocates an id for an idempotent producer.
+///
+/// # Errors
+/// Any [`ApiError`]. A caller can always try again, since an unused id does no harm.
+pub async fn register_producer(
+    service: &Service,
+    RegisterProducerRequest {}: RegisterProducerRequest,
+) -> Result<RegisterProducerResponse, ApiError> {
+    Ok(RegisterProducerResponse { producer_id: service.open_producer().await? })
+}
 
-        let _encoding_charge = self.caller().account.charge(16 * request.records.len());
-        let append = parse_append(request)?;
-        self.charge_native_call(QuotaKind::Producer, append.batch.bytes().len());
-        let has_gaps = append.gap > 0 || append.batch.span() != append.batch.count();
-        if has_gaps && opened.name() == DEFAULT_TOPIC {
-            return Err(malformed("the records leave a gap, but the topic `default` has consecutive offsets"));
-        }
-        let check = if mirror_claim.is_some() { ValidBatch::from_mirror } else { ValidBatch::new::<ApiError> };
-        let valid = self.inspect_batch(append.batch, check).await?;
-
-        let append = Append { batch: valid.batch.clone(), ..append };
-        Ok(ValidProduceRequest { service: self, opened, topic_id, partition, valid, append, _encoding_charge })
+/// Checks the bookmarks, the fields and the records of a request to the topic `opened`.
+pub async fn validate<'a>(
+    service: &'a Service,
+    native: &'a NativeState,
+    opened: AuthorizedTopic<'a>,
+    request: ProduceRequest,
+) -> Result<ValidProduceRequest<'a>, ApiError> {
+    let ProduceRequest { topic_id, partition, mirror_claim, .. } = request;
+    if mirror_claim.is_some() {
+        service.open(Permission::ALTER, opened.name())?;
     }
+    service.check_bookmarks(&request.bookmarks).await?;
+
+    let _encoding_charge = service.caller().account.charge(16 * request.records.len());
+    let append = parse_append(request)?;
+    service.charge_native_call(QuotaKind::Producer, append.batch.bytes().len());
+    let has_gaps = append.gap > 0 || append.batch.span() != append.batch.count();
+    if has_gaps && opened.name() == DEFAULT_TOPIC {
+        return Err(malformed("the records leave a gap, but the topic `default` has consecutive offsets"));
+    }
+    let check = if mirror_claim.is_some() { ValidBatch::from_mirror } else { ValidBatch::new::<ApiError> };
+    let valid = inspect_batch(service, append.batch, check).await?;
+
+    let append = Append { batch: valid.batch.clone(), ..append };
+    let round_robin = &native.round_robin;
+    Ok(ValidProduceRequest { service, round_robin, opened, topic_id, partition, valid, append, _encoding_charge })
 }
 
 pub(crate) fn produce_response(produced: ProducedBatch, target: &TargetPartition) -> ProduceResponse {
@@ -164,8 +171,8 @@ impl ValidProduceRequest<'_> {
         }
 
         let of_keys = move |batch| partitioning::of_keys(&batch, partitions, DECOMPRESSED_BYTES_MAX);
-        let number = self.service.inspect_batch(batch.clone(), of_keys).await?;
-        let number = number.unwrap_or_else(|| self.service.round_robin().next(topic.id(), partitions));
+        let number = inspect_batch(&self.service, batch.clone(), of_keys).await?;
+        let number = number.unwrap_or_else(|| self.round_robin.next(topic.id(), partitions));
         self.opened.partition_of(topic, Some(number))
     }
 }
@@ -361,6 +368,23 @@ mod tests {
                 principal: None
             }
         );
+    }
+
+    #[cfg(feature = "http")]
+    #[tokio::test]
+    async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one() {
+        use seedlog_state::{Command, Outcome};
+
+        let crate::ServingNode { service, native, .. } = crate::testing::serving().await;
+        let write = || produce(&service, &native, ProduceRequest { topic: "orders".into(), ..one(record(1)) });
+        let old_id = write().await.unwrap().topic_id;
+        // The deletion is proposed first, and is not applied yet when the write looks for its topic.
+        let node = service.open_cluster().unwrap();
+        let deletion = node.submit_command(Command::DeleteTopic { topic: old_id });
+        let (deleted, produced) = futures_util::future::join(deletion, write()).await;
+        assert!(matches!(deleted, Ok(Outcome::Topic(topic)) if topic.partitions[0].next_offset == 1));
+        assert_ne!(produced.unwrap().topic_id, old_id);
+        node.shutdown().await;
     }
 
     #[tokio::test]

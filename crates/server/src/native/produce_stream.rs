@@ -12,9 +12,11 @@
 //! stream. Retrying on a recreated topic, as a single write does, could reorder the records.
 
 use crate::call::{Call, Method};
+use crate::native::NativeState;
 use crate::native::produce::produce_response;
-use crate::open::TargetPartition;
+use crate::native::produce::validate;
 use crate::service::Service;
+use crate::service::TargetPartition;
 use crate::write::{ProposedWrite, Write};
 use futures_util::{Stream, StreamExt as _};
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};
@@ -26,6 +28,7 @@ use seedlog_trace::TRACEPARENT;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::Poll;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
@@ -66,14 +69,18 @@ impl PendingResponse {
 /// A request passes through four places in order: `proposing`, `queued` (proposed), `oldest` (its outcome is being
 /// awaited) and `unsent` (the response waits for the transport). Proposals make progress without being polled, so
 /// awaiting only the oldest one saves wake-ups.
-pub(crate) async fn run_produce_stream<S>(service: Service, requests: S, responses: mpsc::Sender<StreamItem>)
-where
+pub(crate) async fn run_produce_stream<S>(
+    service: Service,
+    native: Arc<NativeState>,
+    requests: S,
+    responses: mpsc::Sender<StreamItem>,
+) where
     S: Stream<Item = Result<ProduceRequest, Status>> + Send,
 {
     let mut requests = pin!(requests);
     // One proposal at a time keeps the order of the records even when a proposal has to wait for space in the queue.
-    let mut proposing = pin!(empty_slot_for(|(request, call)| service.propose(request, call)));
-    let mut oldest = pin!(empty_slot_for(|pending| service.respond(pending)));
+    let mut proposing = pin!(empty_slot_for(|(request, call)| propose(&service, &native, request, call)));
+    let mut oldest = pin!(empty_slot_for(|pending| respond(&service, pending)));
     let mut queued: VecDeque<PendingResponse> = VecDeque::new();
     let mut unsent: VecDeque<StreamItem> = VecDeque::new();
     let mut topic_ids: BTreeMap<String, TopicId> = BTreeMap::new();
@@ -99,7 +106,7 @@ where
         if oldest.is_none()
             && let Some(pending) = queued.pop_front()
         {
-            oldest.set(Some(service.respond(pending)));
+            oldest.set(Some(respond(&service, pending)));
         }
         if is_accepting && proposing.is_none() && service.stopping().is_set() {
             is_accepting = false;
@@ -128,7 +135,7 @@ where
                     let call = service.begin_call(Method::ProduceStream, header);
                     request.topic_id = request.topic_id.or_else(|| topic_ids.get(&request.topic).copied());
                     is_new_name = request.topic_id.is_none();
-                    proposing.set(Some(service.propose(request, call)));
+                    proposing.set(Some(propose(&service, &native, request, call)));
                 }
                 Some(Err(status)) => {
                     // The request was malformed, unless the connection broke off.
@@ -174,52 +181,50 @@ async fn poll_slot<F: Future>(slot: &mut Pin<&mut Option<F>>) -> F::Output {
     .await
 }
 
-impl Service {
-    /// Validates and proposes one request, without waiting for its commit.
-    async fn propose(&self, mut request: ProduceRequest, call: Call) -> PendingResponse {
-        let mut topic = std::mem::take(&mut request.topic);
-        let errors_in_answers = request.errors_in_answers;
-        // The name is kept after the request's memory reservation is released, so drop its spare capacity. That can be
-        // large if the message contained the field twice.
-        topic.shrink_to_fit();
+/// Validates and proposes one request, without waiting for its commit.
+async fn propose(service: &Service, native: &NativeState, mut request: ProduceRequest, call: Call) -> PendingResponse {
+    let mut topic = std::mem::take(&mut request.topic);
+    let errors_in_answers = request.errors_in_answers;
+    // The name is kept after the request's memory reservation is released, so drop its spare capacity. That can be
+    // large if the message contained the field twice.
+    topic.shrink_to_fit();
 
-        // Unlike a single call, a stream has already read its request, and so holds its memory while it waits.
-        if let Err(stopping) = self.wait_for_quota(QuotaKind::Producer).await {
-            return PendingResponse::Refused(fail_call(stopping, errors_in_answers, call));
-        }
-        match self.validate_and_propose(&topic, request, &call).await {
-            Ok(proposed) => PendingResponse::Proposed { proposed, topic, errors_in_answers, call },
-            Err(refused) => PendingResponse::Refused(fail_call(refused, errors_in_answers, call)),
-        }
+    // Unlike a single call, a stream has already read its request, and so holds its memory while it waits.
+    if let Err(stopping) = service.wait_for_quota(QuotaKind::Producer).await {
+        return PendingResponse::Refused(fail_call(stopping, errors_in_answers, call));
     }
-
-    async fn validate_and_propose(
-        &self,
-        topic: &str,
-        request: ProduceRequest,
-        call: &Call,
-    ) -> Result<ProposedRequest, ApiError> {
-        let opened = call.log_span().in_scope(|| self.open(Permission::WRITE, topic))?;
-        let is_unambiguous = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
-        let request = self.validate(opened, request).await?;
-        let target =
-            if is_unambiguous { request.target().await? } else { Box::pin(request.confirmed_target()).await? };
-
-        let write = Write::new(self, topic, request.append).propose(&target.partition, call.trace()).await?;
-        Ok(ProposedRequest { write, target })
+    match validate_and_propose(service, native, &topic, request, &call).await {
+        Ok(proposed) => PendingResponse::Proposed { proposed, topic, errors_in_answers, call },
+        Err(refused) => PendingResponse::Refused(fail_call(refused, errors_in_answers, call)),
     }
+}
 
-    async fn respond(&self, pending: PendingResponse) -> StreamItem {
-        match pending {
-            PendingResponse::Refused(response) => response,
-            PendingResponse::Proposed { proposed, topic, errors_in_answers, call } => {
-                match proposed.write.outcome(self, &topic).await {
-                    Ok(produced) => {
-                        call.end(None::<&ApiError>);
-                        Ok(produce_response(produced, &proposed.target))
-                    }
-                    Err(error) => fail_call(error, errors_in_answers, call),
+async fn validate_and_propose(
+    service: &Service,
+    native: &NativeState,
+    topic: &str,
+    request: ProduceRequest,
+    call: &Call,
+) -> Result<ProposedRequest, ApiError> {
+    let opened = call.log_span().in_scope(|| service.open(Permission::WRITE, topic))?;
+    let is_unambiguous = request.topic_id.is_some() || opened.name() == DEFAULT_TOPIC;
+    let request = validate(service, native, opened, request).await?;
+    let target = if is_unambiguous { request.target().await? } else { Box::pin(request.confirmed_target()).await? };
+
+    let write = Write::new(service, topic, request.append).propose(&target.partition, call.trace()).await?;
+    Ok(ProposedRequest { write, target })
+}
+
+async fn respond(service: &Service, pending: PendingResponse) -> StreamItem {
+    match pending {
+        PendingResponse::Refused(response) => response,
+        PendingResponse::Proposed { proposed, topic, errors_in_answers, call } => {
+            match proposed.write.outcome(service, &topic).await {
+                Ok(produced) => {
+                    call.end(None::<&ApiError>);
+                    Ok(produce_response(produced, &proposed.target))
                 }
+                Err(error) => fail_call(error, errors_in_answers, call),
             }
         }
     }

@@ -1,5 +1,6 @@
 //! `log.v1.AdminService.Scrub`: checks the whole log now, and reports the progress to the client.
 
+use crate::diagnostics::Diagnostics;
 use crate::diagnostics::program::FILE_DAMAGED;
 use crate::error;
 use crate::service::Service;
@@ -7,7 +8,7 @@ use futures_util::Stream;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ScrubRequest, ScrubResponse};
 use seedlog_raft::ScrubProgress;
-use seedlog_runtime::blocking_with_permit;
+use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -19,6 +20,7 @@ use tokio_stream::wrappers::ReceiverStream;
 /// If the caller may not administer the cluster.
 pub fn scrub(
     service: Service,
+    diagnostics: Arc<Diagnostics>,
     ScrubRequest {}: ScrubRequest,
 ) -> Result<impl Stream<Item = Result<ScrubResponse, ApiError>>, ApiError> {
     let node = service.open_cluster()?.clone();
@@ -34,7 +36,7 @@ pub fn scrub(
             revoked = service.revoked() => Err(revoked),
             scrubbed = node.scrub(report) => match scrubbed {
                 Ok((progress, mut lost)) => {
-                    lost.extend(damaged_files(&service).await);
+                    lost.extend(damaged_files(&service, &diagnostics).await);
                     Ok(ScrubResponse { lost, done: true, ..progress_response(progress) })
                 }
                 Err(reason) => Err(error::stopped(reason)),
@@ -48,10 +50,8 @@ pub fn scrub(
 }
 
 /// Describes damage to the other files that the node needs at startup.
-async fn damaged_files(service: &Service) -> Vec<String> {
-    let Some(program) = service.program().cloned() else { return Vec::new() };
-    let reserve_bytes = service.monitor().reserve_bytes();
-    let found = blocking_with_permit(service.diagnosis_lock(), move || program.findings(reserve_bytes)).await;
+async fn damaged_files(service: &Service, diagnostics: &Diagnostics) -> Vec<String> {
+    let found = diagnostics.check_files(service.monitor().reserve_bytes()).await;
     found.into_iter().filter(|it| it.reason == FILE_DAMAGED).map(|it| it.what).collect()
 }
 

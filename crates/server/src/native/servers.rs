@@ -1,5 +1,9 @@
 //! `log.v1.Log.GetServers`: the members of the cluster, and the other nodes that gossip knows.
 
+use crate::diagnostics::Diagnostics;
+use crate::diagnostics::erasure::overdue_erasure;
+use crate::diagnostics::held_back::held_back;
+use crate::ids::{format_cluster_id, format_node_id};
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{AccessControl, GetServersResponse, Role, Server};
@@ -11,111 +15,102 @@ use std::time::Duration;
 /// How long a call waits until this node is ready and knows the members.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Service {
-    /// Lists the nodes, with a detailed status for this one. A node that has just started waits briefly first, since it
-    /// does not know the members yet.
-    ///
-    /// # Errors
-    /// If the caller may do nothing with any topic.
-    pub async fn get_servers(&self) -> Result<GetServersResponse, ApiError> {
-        match self.open_status() {
-            // The node has no room for the connection. Each command of the CLI begins with this call, and an operator
-            // who shares a host with a greedy application must still find it. The connection stays unauthenticated.
-            Err(ApiError::NotReady { .. }) if self.acl().is_none() => self.check_cluster()?,
-            opened => _ = opened?,
-        }
-        // After a pause of the process, the node briefly refuses commands. Wait that out here, because the CLI makes
-        // this call first and does not retry the command that follows.
-        self.monitor().recovered_from_pause().await;
-        let is_lasting = self.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
-        let ready = seedlog_runtime::clock::timeout(READY_TIMEOUT, self.monitor().ready());
-        if is_lasting || !matches!(ready.await, Ok(Ok(()))) {
-            tracing::debug!("this node is not ready, so its list of the nodes may be incomplete");
-        }
-
-        let mut known = self.known_servers();
-        self.use_callers_addrs(&mut known);
-        Ok(known)
+/// Lists the nodes, with a detailed status for this one. A node that has just started waits briefly first, since it
+/// does not know the members yet.
+///
+/// # Errors
+/// If the caller may do nothing with any topic.
+pub async fn get_servers(service: &Service, diagnostics: &Diagnostics) -> Result<GetServersResponse, ApiError> {
+    match service.open_status() {
+        // The node has no room for the connection. Each command of the CLI begins with this call, and an operator
+        // who shares a host with a greedy application must still find it. The connection stays unauthenticated.
+        Err(ApiError::NotReady { .. }) if service.acl().is_none() => service.check_cluster()?,
+        opened => _ = opened?,
+    }
+    // After a pause of the process, the node briefly refuses commands. Wait that out here, because the CLI makes
+    // this call first and does not retry the command that follows.
+    service.monitor().recovered_from_pause().await;
+    let is_lasting = service.monitor().why_not_ready().is_some_and(|why| why.is_lasting());
+    let ready = seedlog_runtime::clock::timeout(READY_TIMEOUT, service.monitor().ready());
+    if is_lasting || !matches!(ready.await, Ok(Ok(()))) {
+        tracing::debug!("this node is not ready, so its list of the nodes may be incomplete");
     }
 
-    /// The nodes as this one knows them now, with their internal addresses.
-    pub(crate) fn known_servers(&self) -> GetServersResponse {
-        let status = self.monitor().status();
-        let gossip = self.gossip_servers();
-        let why_not_ready = self.monitor().why_not_ready();
-        let mut servers = servers(&status, self.cluster_id(), self.rpc_addr());
-        let SyncLatency { heartbeat, sync } = self.monitor().sync_latency();
-        let disk_free_bytes = self.monitor().disk_free_bytes();
-        let heartbeat_min = self.monitor().sync_latency().recommended_heartbeat().unwrap_or_default();
-        for server in &mut servers {
-            if server.id == format_node_id(status.node_id) {
-                server.disk_free_bytes = disk_free_bytes;
-                server.problems = crate::diagnostics::findings::problems(self.monitor());
-                server.problems.extend(self.program().and_then(|program| program.damaged_file()));
-                let compaction =
-                    crate::diagnostics::compaction::findings(&self.broker_status().compaction(), |topic| {
-                        self.may_see_topic(topic)
-                    });
-                server.problems.extend(compaction.into_iter().map(|finding| finding.what));
-                server.problems.extend(self.overdue_erasure().map(|it| format!("{}: {}", it.what, it.advice)));
-                server.held_back = self.held_back();
-                let may_see = |user: &_| self.may_see_limit_user(user);
-                server.limit_warnings =
-                    self.limit_warnings().current(self.monitor(), self.acl(), self.may_see_owners(), may_see);
-                server.access_control = Some(AccessControl {
-                    policy_digest: self.acl().map(Acl::digest).unwrap_or_default(),
-                    accepts_passwords: self.accepts_passwords(),
-                });
-                server.memory_bytes = Budget::current().bytes() as u64;
-                server.heartbeat_ms = heartbeat.as_millis() as u64;
-                server.sync_us = sync.map(|sync| sync.as_micros() as u64);
-                server.heartbeat_ms_least = heartbeat_min.as_millis() as u64;
-                server.not_ready = why_not_ready.as_ref().map(NotReadyReason::to_string).unwrap_or_default();
-            }
-            server.gossip = gossip.iter().find(|known| known.id == server.id).and_then(|known| known.gossip.clone());
-        }
+    let mut known = known_servers(service, diagnostics);
+    use_callers_addrs(service, &mut known);
+    Ok(known)
+}
 
-        let is_listed = |known: &Server| servers.iter().any(|server| server.id == known.id);
-        let mut non_members: Vec<Server> = gossip.into_iter().filter(|known| !is_listed(known)).collect();
-        if let Some(NotReadyReason::Removed { node_id }) = why_not_ready
-            && let Some(at) = servers.iter().position(|server| server.id == format_node_id(node_id))
-        {
-            // The node may not have received the entry that removed it.
-            non_members.insert(0, Server { role: Role::Unspecified.into(), is_leader: false, ..servers.remove(at) });
+/// The nodes as this one knows them now, with their internal addresses.
+pub fn known_servers(service: &Service, diagnostics: &Diagnostics) -> GetServersResponse {
+    let status = service.monitor().status();
+    let gossip = service.gossip_servers();
+    let why_not_ready = service.monitor().why_not_ready();
+    let mut servers = servers(&status, service.cluster_id(), service.rpc_addr());
+    let SyncLatency { heartbeat, sync } = service.monitor().sync_latency();
+    let disk_free_bytes = service.monitor().disk_free_bytes();
+    let heartbeat_min = service.monitor().sync_latency().recommended_heartbeat().unwrap_or_default();
+    for server in &mut servers {
+        if server.id == format_node_id(status.node_id) {
+            server.disk_free_bytes = disk_free_bytes;
+            server.problems = crate::diagnostics::findings::problems(service.monitor());
+            server.problems.extend(diagnostics.program.as_ref().and_then(|program| program.damaged_file()));
+            let compaction = crate::diagnostics::compaction::findings(&service.broker_status().compaction(), |topic| {
+                service.may_see_topic(topic)
+            });
+            server.problems.extend(compaction.into_iter().map(|finding| finding.what));
+            server.problems.extend(overdue_erasure(service).map(|it| format!("{}: {}", it.what, it.advice)));
+            server.held_back = held_back(service);
+            let may_see = |user: &_| service.may_see_limit_user(user);
+            server.limit_warnings = service.usage().limit_warnings.current(
+                service.monitor(),
+                service.acl(),
+                service.may_see_owners(),
+                may_see,
+            );
+            server.access_control = Some(AccessControl {
+                policy_digest: service.acl().map(Acl::digest).unwrap_or_default(),
+                accepts_passwords: service.accepts_passwords(),
+            });
+            server.memory_bytes = Budget::current().bytes() as u64;
+            server.heartbeat_ms = heartbeat.as_millis() as u64;
+            server.sync_us = sync.map(|sync| sync.as_micros() as u64);
+            server.heartbeat_ms_least = heartbeat_min.as_millis() as u64;
+            server.not_ready = why_not_ready.as_ref().map(NotReadyReason::to_string).unwrap_or_default();
         }
-        GetServersResponse { servers, non_members }
+        server.gossip = gossip.iter().find(|known| known.id == server.id).and_then(|known| known.gossip.clone());
     }
 
-    /// Gives an external caller the external addresses.
-    pub(crate) fn use_callers_addrs(&self, known: &mut GetServersResponse) {
-        if let Some(addrs) = self.external_addrs() {
-            for server in known.servers.iter_mut().chain(&mut known.non_members) {
-                server.rpc_addr = addrs.of_node(&server.name).unwrap_or_default();
-            }
-        }
+    let is_listed = |known: &Server| servers.iter().any(|server| server.id == known.id);
+    let mut non_members: Vec<Server> = gossip.into_iter().filter(|known| !is_listed(known)).collect();
+    if let Some(NotReadyReason::Removed { node_id }) = why_not_ready
+        && let Some(at) = servers.iter().position(|server| server.id == format_node_id(node_id))
+    {
+        // The node may not have received the entry that removed it.
+        non_members.insert(0, Server { role: Role::Unspecified.into(), is_leader: false, ..servers.remove(at) });
     }
+    GetServersResponse { servers, non_members }
+}
 
-    /// The response for a caller without permissions. It reveals only this node's address, presented as the leader's.
-    pub(crate) fn only_this_server(&self) -> GetServersResponse {
-        let status = self.monitor().status();
-        let own = status.members.iter().find(|member| member.node_id == status.node_id);
-        let outside = self.external_addrs().and_then(|addrs| addrs.of_node(&own?.name));
-        let rpc_addr = outside.unwrap_or_else(|| self.rpc_addr().to_owned());
-        GetServersResponse {
-            servers: vec![Server { rpc_addr, is_leader: true, ..Server::default() }],
-            non_members: Vec::new(),
+/// Gives an external caller the external addresses.
+pub fn use_callers_addrs(service: &Service, known: &mut GetServersResponse) {
+    if let Some(addrs) = service.external_addrs() {
+        for server in known.servers.iter_mut().chain(&mut known.non_members) {
+            server.rpc_addr = addrs.of_node(&server.name).unwrap_or_default();
         }
     }
 }
 
-/// A node's id in the API: 16 hex digits.
-pub fn format_node_id(node_id: u64) -> String {
-    format!("{node_id:016x}")
-}
-
-/// A cluster's id in the API: 32 hex digits.
-pub fn format_cluster_id(cluster_id: u128) -> String {
-    format!("{cluster_id:032x}")
+/// The response for a caller without permissions. It reveals only this node's address, presented as the leader's.
+pub fn only_this_server(service: &Service) -> GetServersResponse {
+    let status = service.monitor().status();
+    let own = status.members.iter().find(|member| member.node_id == status.node_id);
+    let outside = service.external_addrs().and_then(|addrs| addrs.of_node(&own?.name));
+    let rpc_addr = outside.unwrap_or_else(|| service.rpc_addr().to_owned());
+    GetServersResponse {
+        servers: vec![Server { rpc_addr, is_leader: true, ..Server::default() }],
+        non_members: Vec::new(),
+    }
 }
 
 /// # Errors

@@ -2,9 +2,14 @@
 
 use crate::batches::by_time::timestamp_ms_max;
 use crate::limits::LIST_PAGE_BYTES;
-use crate::open::{AuthorizedTopic, TargetPartition};
 use crate::service::Service;
+use crate::service::{AuthorizedTopic, TargetPartition};
+use crate::topics::configs::check_config;
+use crate::topics::configs::describe_configs;
 use crate::topics::configs::key_named;
+use crate::topics::trim::check_no_open_transaction_before;
+use crate::topics::trim::trim_partition;
+use crate::transactions::blocking_transactions;
 use prost::Message as _;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -20,194 +25,172 @@ use seedlog_state::topics::TopicInfo;
 /// The API's name for Kafka's empty cleanup policy.
 const NO_CLEANUP: &str = "none";
 
-impl Service {
-    /// Creates a topic with the given settings.
-    ///
-    /// # Errors
-    /// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be
-    /// made.
-    pub async fn create_topic(&self, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
-        let opened = self.open(Permission::CREATE, &request.topic)?;
-        let settings = parse_change(self, request.settings)?;
-        let created = opened.create(settings).await?;
-        Ok(CreateTopicResponse { topic: Some(topic_message(created)) })
+/// Creates a topic with the given settings.
+///
+/// # Errors
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be
+/// made.
+pub async fn create_topic(service: &Service, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
+    let opened = service.open(Permission::CREATE, &request.topic)?;
+    let settings = parse_change(service, request.settings)?;
+    let created = opened.create(settings).await?;
+    Ok(CreateTopicResponse { topic: Some(topic_message(created)) })
+}
+
+/// Returns one page of the topics that the caller may see, and the disk usage of the log.
+///
+/// # Errors
+/// If the caller may use no topic, or if there is no leader.
+pub async fn list_topics(service: &Service, request: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
+    let disk = service.open_status()?.disk_use().await.map_err(|error| service.read_error(error, ""))?;
+    // The list can be large, so it is built only after all waiting is done.
+    service.confirm().await?;
+    let all = service.monitor().state().topics;
+    let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && service.may_see_topic(&topic.name));
+    let mut topics = Vec::new();
+    let mut list_bytes = 0;
+    while list_bytes <= LIST_PAGE_BYTES.get()
+        && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(topic_message)
+    {
+        list_bytes += topic.encoded_len();
+        topics.push(topic);
     }
 
-    /// Returns one page of the topics that the caller may see, and the disk usage of the log.
-    ///
-    /// # Errors
-    /// If the caller may use no topic, or if there is no leader.
-    pub async fn list_topics(&self, request: ListTopicsRequest) -> Result<ListTopicsResponse, ApiError> {
-        let disk = self.open_status()?.disk_use().await.map_err(|error| self.read_error(error, ""))?;
-        // The list can be large, so it is built only after all waiting is done.
-        self.confirm().await?;
-        let all = self.monitor().state().topics;
-        let mut wanted = all.iter().filter(|topic| *topic.name > *request.after && self.may_see_topic(&topic.name));
-        let mut topics = Vec::new();
-        let mut list_bytes = 0;
-        while list_bytes <= LIST_PAGE_BYTES.get()
-            && let Some(topic) = wanted.next().and_then(|topic| all.info(topic.partitions[0])).map(topic_message)
-        {
-            list_bytes += topic.encoded_len();
-            topics.push(topic);
+    let segments = u32::try_from(disk.segments).unwrap_or(u32::MAX);
+    let (relocated_bytes, _) = service.monitor().relocated();
+    Ok(ListTopicsResponse {
+        topics,
+        segments,
+        bytes: disk.bytes,
+        live_bytes: service.monitor().live_bytes(),
+        relocated_bytes,
+        has_more: wanted.next().is_some(),
+    })
+}
+
+/// Returns a topic's partitions, settings and limits, and optionally the position of a producer. With
+/// `for_produce`, a missing topic may be created. With `local`, the node answers from its own state.
+///
+/// # Errors
+/// Any [`ApiError`].
+pub async fn describe_topic(
+    service: &Service,
+    request: DescribeTopicRequest,
+) -> Result<DescribeTopicResponse, ApiError> {
+    let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local, bookmarks } = request;
+    let opened = service.open(if for_produce { Permission::WRITE } else { Permission::DESCRIBE }, &name)?;
+    service.check_bookmarks(&bookmarks).await?;
+
+    let producer_id = Some(producer_id).filter(|id| *id != 0);
+    if local && (for_produce || producer_id.is_some()) {
+        return Err(ApiError::Malformed { what: "local cannot be used with producer_id or for_produce".into() });
+    }
+
+    let topic = match topic_id {
+        _ if local => opened.local(topic_id).ok_or_else(|| opened.unknown())?,
+        None if for_produce => opened.confirmed_or_created(1, producer_id).await?,
+        _ => opened.confirmed(topic_id).await?,
+    };
+
+    // Read first, so that the offsets below include the producer's records.
+    let positions = producer_id.map(|id| topic.producer(id).ok_or(ApiError::ProducerForgotten { id }));
+    let info = topic.info().ok_or_else(|| opened.deleted())?;
+    let mut positions = positions.transpose()?.unwrap_or_default();
+    if producer_id.is_some() {
+        // The topic may have got partitions between the two reads.
+        positions.resize(info.partitions.len(), Default::default());
+    }
+    let positions = positions.iter().map(|it| ProducerPosition { epoch: it.epoch.into(), next_sequence: it.sequence });
+
+    let limits = service.limits().of_topic(info.settings.write_limits());
+    Ok(DescribeTopicResponse {
+        configs: describe_configs(service, &info.settings),
+        blocking_transactions: blocking_transactions(service, info.id),
+        declared_replication_factor: info.settings.replication_factor.map(u32::from),
+        topic: Some(topic_message(info)),
+        producer: positions.collect(),
+        record_bytes_max: limits.record_bytes_max as u64,
+        batch_bytes_max: limits.batch_bytes_max as u64,
+        counted_ms: service.monitor().counted_ms(),
+        bookmark: service.bookmark(),
+    })
+}
+
+/// Changes a topic's settings or adds partitions.
+///
+/// # Errors
+/// As [`create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
+pub async fn set_topic(service: &Service, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
+    let topic = open_to_change(service, &request)?.topic(request.topic_id).await?;
+    let change = parse_change(service, request.change)?;
+    let set = topic.set(change).await.map_err(|error| service.propose_error(error, &request.topic))?;
+    Ok(SetTopicResponse { topic: Some(topic_message(set)) })
+}
+
+/// Checks the permissions for a change. As in Kafka, adding partitions needs `ALTER`, and the rest `ALTER_CONFIGS`.
+fn open_to_change<'a>(service: &'a Service, request: &'a SetTopicRequest) -> Result<AuthorizedTopic<'a>, ApiError> {
+    let mut change = request.change.clone().unwrap_or_default();
+    if change.partitions.take().is_some() {
+        let opened = service.open(Permission::ALTER, &request.topic)?;
+        if change == Default::default() {
+            return Ok(opened);
         }
-
-        let segments = u32::try_from(disk.segments).unwrap_or(u32::MAX);
-        let (relocated_bytes, _) = self.monitor().relocated();
-        Ok(ListTopicsResponse {
-            topics,
-            segments,
-            bytes: disk.bytes,
-            live_bytes: self.monitor().live_bytes(),
-            relocated_bytes,
-            has_more: wanted.next().is_some(),
-        })
     }
+    service.open(Permission::ALTER_CONFIGS, &request.topic)
+}
 
-    /// Returns a topic's partitions, settings and limits, and optionally the position of a producer. With
-    /// `for_produce`, a missing topic may be created. With `local`, the node answers from its own state.
-    ///
-    /// # Errors
-    /// Any [`ApiError`].
-    pub async fn describe_topic(&self, request: DescribeTopicRequest) -> Result<DescribeTopicResponse, ApiError> {
-        let DescribeTopicRequest { topic: name, topic_id, producer_id, for_produce, local, bookmarks } = request;
-        let opened = self.open(if for_produce { Permission::WRITE } else { Permission::DESCRIBE }, &name)?;
-        self.check_bookmarks(&bookmarks).await?;
+/// Deletes a topic with all its records.
+///
+/// # Errors
+/// As [`create_topic`].
+pub async fn delete_topic(service: &Service, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
+    let topic = service.open(Permission::DELETE, &request.topic)?.topic(request.topic_id).await?;
+    let deleted = topic.delete().await.map_err(|error| service.propose_error(error, &request.topic))?;
+    Ok(DeleteTopicResponse { topic: Some(topic_message(deleted)) })
+}
 
-        let producer_id = Some(producer_id).filter(|id| *id != 0);
-        if local && (for_produce || producer_id.is_some()) {
-            return Err(ApiError::Malformed { what: "local cannot be used with producer_id or for_produce".into() });
+/// Deletes the records of a partition before `first_offset`.
+///
+/// # Errors
+/// As [`create_topic`]; [`ApiError::OffsetOutOfRange`] if the offset is past the end of the partition.
+pub async fn trim(service: &Service, request: TrimRequest) -> Result<TrimResponse, ApiError> {
+    let opened = service.open(Permission::DELETE, &request.topic)?;
+    let target = opened.partition(request.topic_id, request.partition).await?;
+    // An offset past the end is probably meant for another partition. Refuse it instead of deleting all records.
+    let asked = request.first_offset;
+    if asked > target.partition.range().1 {
+        opened.confirmed(Some(target.topic_id)).await?;
+        let (first, next) = target.partition.range();
+        if asked > next {
+            return Err(service.out_of_range(asked, first..next));
         }
-
-        let topic = match topic_id {
-            _ if local => opened.local(topic_id).ok_or_else(|| opened.unknown())?,
-            None if for_produce => opened.confirmed_or_created(1, producer_id).await?,
-            _ => opened.confirmed(topic_id).await?,
-        };
-
-        // Read first, so that the offsets below include the producer's records.
-        let positions = producer_id.map(|id| topic.producer(id).ok_or(ApiError::ProducerForgotten { id }));
-        let info = topic.info().ok_or_else(|| opened.deleted())?;
-        let mut positions = positions.transpose()?.unwrap_or_default();
-        if producer_id.is_some() {
-            // The topic may have got partitions between the two reads.
-            positions.resize(info.partitions.len(), Default::default());
-        }
-        let positions =
-            positions.iter().map(|it| ProducerPosition { epoch: it.epoch.into(), next_sequence: it.sequence });
-
-        let limits = self.limits().of_topic(info.settings.write_limits());
-        Ok(DescribeTopicResponse {
-            configs: self.describe_configs(&info.settings),
-            blocking_transactions: self.blocking_transactions(info.id),
-            declared_replication_factor: info.settings.replication_factor.map(u32::from),
-            topic: Some(topic_message(info)),
-            producer: positions.collect(),
-            record_bytes_max: limits.record_bytes_max as u64,
-            batch_bytes_max: limits.batch_bytes_max as u64,
-            counted_ms: self.monitor().counted_ms(),
-            bookmark: self.bookmark(),
-        })
     }
+    Ok(TrimResponse { first_offset: trim_partition(service, opened.name(), &target, asked).await? })
+}
 
-    /// Changes a topic's settings or adds partitions.
-    ///
-    /// # Errors
-    /// As [`Service::create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
-    pub async fn set_topic(&self, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
-        let topic = self.open_to_change(&request)?.topic(request.topic_id).await?;
-        let change = parse_change(self, request.change)?;
-        let set = topic.set(change).await.map_err(|error| self.propose_error(error, &request.topic))?;
-        Ok(SetTopicResponse { topic: Some(topic_message(set)) })
-    }
-
-    /// Checks the permissions for a change. As in Kafka, adding partitions needs `ALTER`, and the rest `ALTER_CONFIGS`.
-    fn open_to_change<'a>(&'a self, request: &'a SetTopicRequest) -> Result<AuthorizedTopic<'a>, ApiError> {
-        let mut change = request.change.clone().unwrap_or_default();
-        if change.partitions.take().is_some() {
-            let opened = self.open(Permission::ALTER, &request.topic)?;
-            if change == Default::default() {
-                return Ok(opened);
-            }
-        }
-        self.open(Permission::ALTER_CONFIGS, &request.topic)
-    }
-
-    /// Deletes a topic with all its records.
-    ///
-    /// # Errors
-    /// As [`Service::create_topic`].
-    pub async fn delete_topic(&self, request: DeleteTopicRequest) -> Result<DeleteTopicResponse, ApiError> {
-        let topic = self.open(Permission::DELETE, &request.topic)?.topic(request.topic_id).await?;
-        let deleted = topic.delete().await.map_err(|error| self.propose_error(error, &request.topic))?;
-        Ok(DeleteTopicResponse { topic: Some(topic_message(deleted)) })
-    }
-
-    /// Deletes the records of a partition before `first_offset`.
-    ///
-    /// # Errors
-    /// As [`Service::create_topic`]; [`ApiError::OffsetOutOfRange`] if the offset is past the end of the partition.
-    pub async fn trim(&self, request: TrimRequest) -> Result<TrimResponse, ApiError> {
-        let opened = self.open(Permission::DELETE, &request.topic)?;
-        let target = opened.partition(request.topic_id, request.partition).await?;
-        // An offset past the end is probably meant for another partition. Refuse it instead of deleting all records.
-        let asked = request.first_offset;
-        if asked > target.partition.range().1 {
-            opened.confirmed(Some(target.topic_id)).await?;
-            let (first, next) = target.partition.range();
-            if asked > next {
-                return Err(self.out_of_range(asked, first..next));
-            }
-        }
-        Ok(TrimResponse { first_offset: self.trim_partition(opened.name(), &target, asked).await? })
-    }
-
-    /// Refuses to delete records of an open transaction. The stable end only grows, so the result stays valid.
-    async fn check_no_open_transaction_before(&self, target: &TargetPartition, offset: u64) -> Result<(), ApiError> {
-        let blocked_at = || target.partition.state().ok()?.first_open_offset.filter(|open| *open < offset);
-        if blocked_at().is_some() {
-            self.confirm().await?;
-        }
-        let Some(open) = blocked_at() else { return Ok(()) };
-        let what = format!("cannot trim up to offset {offset}: an open transaction begins at offset {open}");
-        Err(ApiError::TopicRefused { what })
-    }
-
-    /// Trims a partition and returns its new first offset.
-    pub(crate) async fn trim_partition(
-        &self,
-        topic: &str,
-        target: &TargetPartition,
-        offset: u64,
-    ) -> Result<u64, ApiError> {
-        self.check_no_open_transaction_before(target, offset).await?;
-        target.partition.trim(offset).await.map_err(|error| self.trim_error(error, topic))
-    }
-
-    /// For mirrors: moves the end of a partition forward, and deletes all its records.
-    ///
-    /// # Errors
-    /// As [`Service::create_topic`]; [`ApiError::ExpectedOffset`] if the partition ends after the offset.
-    pub async fn continue_at(&self, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
-        let target =
-            self.open(Permission::DELETE, &request.topic)?.partition(request.topic_id, request.partition).await?;
-        // The state machine would delete the records of an open transaction, and take its later ones for committed.
-        // A mirrored topic accepts no new transactions, so the confirmed state has all of them.
-        self.confirm().await?;
-        self.check_no_open_transaction_before(&target, request.offset).await?;
-        target
-            .partition
-            .continue_at(
-                request.offset,
-                request.expected_offset,
-                request.fencing_token,
-                request.mirror_claim,
-                request.source_clean_end,
-            )
-            .await
-            .map_err(|error| self.propose_error(error, &request.topic))?;
-        Ok(ContinueAtResponse {})
-    }
+/// For mirrors: moves the end of a partition forward, and deletes all its records.
+///
+/// # Errors
+/// As [`create_topic`]; [`ApiError::ExpectedOffset`] if the partition ends after the offset.
+pub async fn continue_at(service: &Service, request: ContinueAtRequest) -> Result<ContinueAtResponse, ApiError> {
+    let target =
+        service.open(Permission::DELETE, &request.topic)?.partition(request.topic_id, request.partition).await?;
+    // The state machine would delete the records of an open transaction, and take its later ones for committed.
+    // A mirrored topic accepts no new transactions, so the confirmed state has all of them.
+    service.confirm().await?;
+    check_no_open_transaction_before(service, &target, request.offset).await?;
+    target
+        .partition
+        .continue_at(
+            request.offset,
+            request.expected_offset,
+            request.fencing_token,
+            request.mirror_claim,
+            request.source_clean_end,
+        )
+        .await
+        .map_err(|error| service.propose_error(error, &request.topic))?;
+    Ok(ContinueAtResponse {})
 }
 
 /// Validates a topic change from the API and converts it to the state machine's form, in which retention and the
@@ -241,7 +224,7 @@ fn parse_change(
         ..Default::default()
     };
     let mut add = |key: ConfigKey, config| {
-        let checked = service.check_config(key, config)?;
+        let checked = check_config(service, key, config)?;
         if change.configs.insert(key, checked).is_some() {
             return Err(ApiError::InvalidConfig { what: format!("{} is given twice", key.definition().name) });
         }

@@ -2,6 +2,8 @@
 
 use super::configs::key_named;
 use crate::service::Service;
+use crate::topics::configs::check_config;
+use crate::topics::configs::describe_configs;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     GetTopicDefaultsRequest, GetTopicDefaultsResponse, Retention, SetTopicDefaultsRequest, SetTopicDefaultsResponse,
@@ -14,72 +16,69 @@ use std::collections::BTreeMap;
 /// The new value of each default that changes. `None` removes it.
 pub(crate) type DefaultChanges = BTreeMap<ConfigKey, Option<String>>;
 
-impl Service {
-    /// The settings of a topic that has set nothing itself, in the applied state of this node.
-    pub(crate) fn new_topic_settings(&self) -> Settings {
-        self.monitor().state().topics.new_topic_settings()
-    }
+/// The settings of a topic that has set nothing itself, in the applied state of this node.
+pub fn new_topic_settings(service: &Service) -> Settings {
+    service.monitor().state().topics.new_topic_settings()
+}
 
-    /// Checks a change as a client has sent it, and returns the normalized value.
-    pub(crate) fn check_default(&self, key: ConfigKey, change: ConfigChange) -> Result<Option<String>, ApiError> {
-        if !CLUSTER_DEFAULT_KEYS.contains(&key) {
-            let names = CLUSTER_DEFAULT_KEYS.map(|key| key.definition().name).join(", ");
-            let what =
-                format!("{} cannot have a default for the cluster; expected one of {names}", key.definition().name);
-            return Err(ApiError::InvalidConfig { what });
+/// Checks a change as a client has sent it, and returns the normalized value.
+pub fn check_default(service: &Service, key: ConfigKey, change: ConfigChange) -> Result<Option<String>, ApiError> {
+    if !CLUSTER_DEFAULT_KEYS.contains(&key) {
+        let names = CLUSTER_DEFAULT_KEYS.map(|key| key.definition().name).join(", ");
+        let what = format!("{} cannot have a default for the cluster; expected one of {names}", key.definition().name);
+        return Err(ApiError::InvalidConfig { what });
+    }
+    match check_config(service, key, change)? {
+        ConfigChange::Set(value) if key == ConfigKey::MaxMessageBytes && value == "0" => {
+            let what = "a default max.message.bytes of 0 would refuse every record; remove the default instead";
+            Err(ApiError::InvalidConfig { what: what.to_owned() })
         }
-        match self.check_config(key, change)? {
-            ConfigChange::Set(value) if key == ConfigKey::MaxMessageBytes && value == "0" => {
-                let what = "a default max.message.bytes of 0 would refuse every record; remove the default instead";
-                Err(ApiError::InvalidConfig { what: what.to_owned() })
-            }
-            ConfigChange::Set(value) => Ok(Some(value)),
-            _ => Ok(None),
+        ConfigChange::Set(value) => Ok(Some(value)),
+        _ => Ok(None),
+    }
+}
+
+/// Commits checked changes.
+pub async fn change_defaults(service: &Service, changes: DefaultChanges) -> Result<(), ApiError> {
+    let node = service.open_cluster_for(Permission::ALTER_CONFIGS)?.node();
+    // The feature level may just have been raised.
+    service.confirm().await?;
+    let changed = node.submit_command(Command::SetTopicDefaults(changes)).await;
+    changed.map(drop).map_err(|error| service.propose_error(error, ""))
+}
+
+pub async fn get_topic_defaults(
+    service: &Service,
+    GetTopicDefaultsRequest {}: GetTopicDefaultsRequest,
+) -> Result<GetTopicDefaultsResponse, ApiError> {
+    // Every topic shows the defaults that it inherits, so they need no further permission.
+    service.open_status()?;
+    service.confirm().await?;
+    let settings = new_topic_settings(service);
+    let limits = settings.retention();
+    let topics = service.monitor().state().topics;
+    let has_hidden_topics = topics.iter().any(|topic| !service.may_see_topic(&topic.name));
+    Ok(GetTopicDefaultsResponse {
+        configs: describe_configs(service, &settings),
+        retention: Some(Retention { bytes_max: limits.bytes_max, age_ms_max: limits.age_ms_max }),
+        counted_ms: service.monitor().counted_ms(),
+        has_hidden_topics,
+    })
+}
+
+pub async fn set_topic_defaults(
+    service: &Service,
+    request: SetTopicDefaultsRequest,
+) -> Result<SetTopicDefaultsResponse, ApiError> {
+    service.open_cluster_for(Permission::ALTER_CONFIGS)?;
+    let mut changes = DefaultChanges::new();
+    for config in request.configs {
+        let key = key_named(&config.name)?;
+        let value = check_default(service, key, config.value.map_or(ConfigChange::Reset, ConfigChange::Set))?;
+        if changes.insert(key, value).is_some() {
+            return Err(ApiError::InvalidConfig { what: format!("{} is given twice", config.name) });
         }
     }
-
-    /// Commits checked changes.
-    pub(crate) async fn change_defaults(&self, changes: DefaultChanges) -> Result<(), ApiError> {
-        let node = self.open_cluster_for(Permission::ALTER_CONFIGS)?.node();
-        // The feature level may just have been raised.
-        self.confirm().await?;
-        let changed = node.submit_command(Command::SetTopicDefaults(changes)).await;
-        changed.map(drop).map_err(|error| self.propose_error(error, ""))
-    }
-
-    pub(crate) async fn get_topic_defaults(
-        &self,
-        GetTopicDefaultsRequest {}: GetTopicDefaultsRequest,
-    ) -> Result<GetTopicDefaultsResponse, ApiError> {
-        // Every topic shows the defaults that it inherits, so they need no further permission.
-        self.open_status()?;
-        self.confirm().await?;
-        let settings = self.new_topic_settings();
-        let limits = settings.retention();
-        let topics = self.monitor().state().topics;
-        let has_hidden_topics = topics.iter().any(|topic| !self.may_see_topic(&topic.name));
-        Ok(GetTopicDefaultsResponse {
-            configs: self.describe_configs(&settings),
-            retention: Some(Retention { bytes_max: limits.bytes_max, age_ms_max: limits.age_ms_max }),
-            counted_ms: self.monitor().counted_ms(),
-            has_hidden_topics,
-        })
-    }
-
-    pub(crate) async fn set_topic_defaults(
-        &self,
-        request: SetTopicDefaultsRequest,
-    ) -> Result<SetTopicDefaultsResponse, ApiError> {
-        self.open_cluster_for(Permission::ALTER_CONFIGS)?;
-        let mut changes = DefaultChanges::new();
-        for config in request.configs {
-            let key = key_named(&config.name)?;
-            let value = self.check_default(key, config.value.map_or(ConfigChange::Reset, ConfigChange::Set))?;
-            if changes.insert(key, value).is_some() {
-                return Err(ApiError::InvalidConfig { what: format!("{} is given twice", config.name) });
-            }
-        }
-        self.change_defaults(changes).await?;
-        Ok(SetTopicDefaultsResponse {})
-    }
+    change_defaults(service, changes).await?;
+    Ok(SetTopicDefaultsResponse {})
 }

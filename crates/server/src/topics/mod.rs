@@ -1,6 +1,5 @@
-//! Topic logic that the handlers in `native/` and `kafka/` share: automatic creation, settings and name suggestions.
+//! Topic logic that the handlers in `native/` and `kafka/` share: settings, their defaults, and trims.
 
-pub(crate) mod auto_create;
 pub(crate) mod configs;
 pub(crate) mod defaults;
-pub(crate) mod similar_names;
+pub(crate) mod trim;

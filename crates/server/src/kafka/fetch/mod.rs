@@ -135,7 +135,7 @@ fn redirect(
             offset: cursor.next,
             backlog_bytes: cursor.backlog_bytes(),
         };
-        cursor.redirect = redirects.target(&handler.service, &route, read);
+        cursor.redirect = redirects.target(handler, &route, read);
     }
     route
 }

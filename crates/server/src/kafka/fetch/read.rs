@@ -4,8 +4,8 @@ use super::cursors::{CursorOrError, FetchCursor, FetchCursors, OpenedTopic};
 use crate::kafka::error::KafkaError;
 use crate::kafka::handler::Handler;
 use crate::limits::READ_RECORDS_MAX;
-use crate::open::TargetPartition;
 use crate::read::{ReadLimits, record_count_from};
+use crate::service::TargetPartition;
 use seedlog_auth::Permission;
 use seedlog_broker::{PartitionSlice, ReadView, SliceOutcome};
 use seedlog_kafka::ErrorCode;
@@ -273,7 +273,7 @@ impl FetchRead<'_> {
     fn add_batch(&mut self, cursor: &mut FetchCursor, stored: StoredBatch, types: &TimestampTypes) {
         let length = stored.batch.bytes().len();
         let record_count = record_count_from(&stored, cursor.next);
-        self.handler.service.traffic().consumed.add(record_count, (length - HEADER_BYTES) as u64);
+        self.handler.service.usage().traffic.consumed.add(record_count, (length - HEADER_BYTES) as u64);
         self.size.bytes += length;
         cursor.next = stored.next_offset();
         cursor.bytes_left = cursor.bytes_left.saturating_sub(length);

@@ -9,8 +9,10 @@ mod conditions;
 mod cursor;
 pub(crate) mod filter;
 
+use crate::decoding::access::registry_view;
 use crate::error::malformed;
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
+use crate::native::NativeState;
 use crate::read::Reader;
 use crate::service::Service;
 use cursor::{SearchCursor, SearchStep};
@@ -32,68 +34,70 @@ const STEP_DURATION_MAX: Duration = Duration::from_secs(1);
 const PENDING_MATCH_BYTES: usize = 2 * READ_BYTES_MAX;
 const RECORDS_DEFAULT: usize = 100;
 
-impl Service {
-    /// Returns the next matches, and the ranges that remain to be searched. Asks the leader first.
-    ///
-    /// # Errors
-    /// As [`Service::consume`], but an offset is never out of range.
-    pub async fn search(&self, mut request: SearchRequest) -> Result<SearchResponse, ApiError> {
-        let mut ranges = std::mem::take(&mut request.ranges);
-        let mut charge = self.caller().account.charge(ranges.capacity() * size_of::<SearchRange>());
-        let opened = self.open(Permission::READ, &request.topic)?;
-        self.check_bookmarks(&request.bookmarks).await?;
-        let topic = opened.confirmed(request.topic_id).await?;
+/// Returns the next matches, and the ranges that remain to be searched. Asks the leader first.
+///
+/// # Errors
+/// As `consume`, but an offset is never out of range.
+pub async fn search(
+    service: &Service,
+    native: &NativeState,
+    mut request: SearchRequest,
+) -> Result<SearchResponse, ApiError> {
+    let mut ranges = std::mem::take(&mut request.ranges);
+    let mut charge = service.caller().account.charge(ranges.capacity() * size_of::<SearchRange>());
+    let opened = service.open(Permission::READ, &request.topic)?;
+    service.check_bookmarks(&request.bookmarks).await?;
+    let topic = opened.confirmed(request.topic_id).await?;
 
-        let permit = self.acquire_search_permit().await;
-        if ranges.is_empty() {
-            ranges.extend((0..topic.partitions()).map(|partition| SearchRange { partition, ..SearchRange::default() }));
-        }
-        let records_max = match request.max_records as usize {
-            0 => RECORDS_DEFAULT,
-            given => given.min(READ_RECORDS_MAX),
-        };
-        let step = Arc::new(SearchStep {
-            filter: Filter::new(&request, self.registry_view(&request.topic))?,
-            limits: MatchLimits { records_max, bytes_max: PENDING_MATCH_BYTES / ranges.len().max(2) },
-            first_read_bytes: PENDING_MATCH_BYTES / ranges.len().max(16),
-            _permit: permit,
-        });
-
-        let service = Arc::new(self.clone());
-        let mut partitions = BTreeSet::new();
-        let mut cursors = Vec::new();
-        for range in ranges {
-            if !partitions.insert(range.partition) {
-                return Err(malformed(format!("partition {} has two ranges", range.partition)));
-            }
-            let target = opened.partition_of(&topic, Some(range.partition))?;
-            let reader = Reader::new(service.clone(), &request.topic, target, Permission::READ);
-            cursors.push(SearchCursor::new(reader, step.clone(), &range)?);
-        }
-
-        let mut response = SearchResponse::default();
-        for Match { record, decoded, .. } in merge(&mut cursors, records_max, &mut charge).await? {
-            response.records.push(record);
-            response.decoded.extend(decoded.map(|decoded| *decoded));
-        }
-
-        let total = |count: fn(&SearchCursor) -> u64| cursors.iter().map(count).fold(0, u64::saturating_add);
-        let has_decoded = request.decode || !request.field_condition.is_empty();
-        let mut failures = cursors.iter().filter(|it| it.undecoded_records() > 0).map(|it| &it.decode_failures);
-        Ok(SearchResponse {
-            undecoded_records: has_decoded.then(|| total(SearchCursor::undecoded_records)),
-            decode_error: failures.clone().find_map(|it| it.first.clone()).unwrap_or_default(),
-            has_transient_decode_error: failures.any(|it| it.has_transient),
-            compared_fields: step.filter.conditions.compared_fields(),
-            remaining: cursors.iter().filter_map(SearchCursor::to_range).collect(),
-            searched_offsets: total(SearchCursor::searched_offsets),
-            deleted_offsets: total(|cursor| cursor.deleted_offsets),
-            held_back_offsets: total(|cursor| cursor.held_back_offsets),
-            topic_id: topic.id(),
-            bookmark: self.bookmark(),
-            ..response
-        })
+    let permit = native.acquire_search_permit().await;
+    if ranges.is_empty() {
+        ranges.extend((0..topic.partitions()).map(|partition| SearchRange { partition, ..SearchRange::default() }));
     }
+    let records_max = match request.max_records as usize {
+        0 => RECORDS_DEFAULT,
+        given => given.min(READ_RECORDS_MAX),
+    };
+    let step = Arc::new(SearchStep {
+        filter: Filter::new(&request, registry_view(service, native.schema_registry.as_ref(), &request.topic))?,
+        limits: MatchLimits { records_max, bytes_max: PENDING_MATCH_BYTES / ranges.len().max(2) },
+        first_read_bytes: PENDING_MATCH_BYTES / ranges.len().max(16),
+        _permit: permit,
+    });
+
+    let readers_service = Arc::new(service.clone());
+    let mut partitions = BTreeSet::new();
+    let mut cursors = Vec::new();
+    for range in ranges {
+        if !partitions.insert(range.partition) {
+            return Err(malformed(format!("partition {} has two ranges", range.partition)));
+        }
+        let target = opened.partition_of(&topic, Some(range.partition))?;
+        let reader = Reader::new(readers_service.clone(), &request.topic, target, Permission::READ);
+        cursors.push(SearchCursor::new(reader, step.clone(), &range)?);
+    }
+
+    let mut response = SearchResponse::default();
+    for Match { record, decoded, .. } in merge(&mut cursors, records_max, &mut charge).await? {
+        response.records.push(record);
+        response.decoded.extend(decoded.map(|decoded| *decoded));
+    }
+
+    let total = |count: fn(&SearchCursor) -> u64| cursors.iter().map(count).fold(0, u64::saturating_add);
+    let has_decoded = request.decode || !request.field_condition.is_empty();
+    let mut failures = cursors.iter().filter(|it| it.undecoded_records() > 0).map(|it| &it.decode_failures);
+    Ok(SearchResponse {
+        undecoded_records: has_decoded.then(|| total(SearchCursor::undecoded_records)),
+        decode_error: failures.clone().find_map(|it| it.first.clone()).unwrap_or_default(),
+        has_transient_decode_error: failures.any(|it| it.has_transient),
+        compared_fields: step.filter.conditions.compared_fields(),
+        remaining: cursors.iter().filter_map(SearchCursor::to_range).collect(),
+        searched_offsets: total(SearchCursor::searched_offsets),
+        deleted_offsets: total(|cursor| cursor.deleted_offsets),
+        held_back_offsets: total(|cursor| cursor.held_back_offsets),
+        topic_id: topic.id(),
+        bookmark: service.bookmark(),
+        ..response
+    })
 }
 
 /// Takes matches from the cursors in the order of their timestamps, until the response is full or the step is over.
