@@ -10,6 +10,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         &["../../proto/log/v1/log.proto", "../../proto/log/v1/admin.proto", "../../proto/log/v1/group.proto"];
     const PEERS: &[&str] = &["../../proto/raft/v1/raft.proto"];
     const INCLUDES: &[&str] = &["../../proto"];
+    /// The messages whose JSON form has exactly their fields. `src/json.rs` has the other forms.
+    const AS_JSON: &[&str] = &["GroupMember", "HeldBack", "TopicConfig", "Transaction", "TransactionTopic", "User"];
 
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);
     // Reflection shows only the public API to clients.
@@ -17,11 +19,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let descriptors = out_dir.join(name);
         std::fs::write(&descriptors, protox::compile(protos, INCLUDES)?.encode_to_vec())?;
         // `bytes` fields become `Bytes`, so that a record from the log is sent without a copy.
-        tonic_build::configure()
-            .bytes(["."])
-            .file_descriptor_set_path(&descriptors)
-            .skip_protoc_run()
-            .compile_protos(protos, INCLUDES)?;
+        let mut generator = tonic_build::configure().bytes(["."]);
+        for message in AS_JSON {
+            generator = generator.type_attribute(format!(".log.v1.{message}"), "#[derive(serde::Serialize)]");
+        }
+        generator.file_descriptor_set_path(&descriptors).skip_protoc_run().compile_protos(protos, INCLUDES)?;
     }
     // The generator has no option for another codec.
     let public = out_dir.join("log.v1.rs");

@@ -1,6 +1,7 @@
 //! The generated code of the public API `log.v1` and of the peers' `raft.v1`, the conversion of records, and the
 //! table of all errors. It also has the rules by which nodes and the CLI read a response alike, such as [`health`].
 
+mod age;
 mod bookmark;
 mod clients;
 #[cfg(not(madsim))]
@@ -10,10 +11,12 @@ mod details;
 mod error;
 mod group;
 pub mod health;
+pub mod json;
 mod record;
 mod topic;
 mod topic_limits;
 
+pub use age::rounded_age;
 pub use bookmark::{BOOKMARK, BOOKMARKS_MAX};
 pub use clients::{ClientImportance, WARNING_FRACTION};
 pub use declare::Fact;

@@ -1,55 +1,34 @@
-//! The entry point of the `seedlog` program: parses the command line (`args.rs`), sets up logging, and dispatches to a
+//! The entry point of the `seedlog` program: parses the command line (`command_line/`), sets up logging, and dispatches to a
 //! module in `commands/`. Results go to stdout, everything else to stderr.
 
 mod args;
-mod closed_streams;
+mod command_line;
 mod commands;
 mod connect;
-mod credentials;
-mod escapes;
 mod failure;
-mod foreground_node;
-mod host_names;
-mod host_port;
-mod http_server;
-mod kafka_broker;
-mod local_path;
 mod logs;
-mod moment;
-mod new_dir;
-mod other_tools;
+mod node;
 mod output;
-mod own_trace;
-mod password;
-mod permissions;
 mod printable;
-mod profiles;
-mod progress;
-mod question;
-#[cfg(test)]
-mod reference;
-mod runtime;
-mod signals;
-mod size;
-mod stopped;
-mod survey;
-mod table;
-mod tls_mark;
+mod process;
 
-use args::{
-    AclCommand, BackupCommand, Cli, ClientCommand, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand,
-    QuotaCommand, TopicCommand, TransactionCommand, UserCommand,
-};
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
+use command_line::other_tools;
+use command_line::{
+    AclCommand, BackupCommand, Cli, ClientCommand, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand,
+    QuotaCommand, TopicCommand, TransactionCommand, UserCommand,
+};
 use commands::{
     acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
-    mirror, node, produce, profile, quota, status, topic, transaction, user,
+    mirror, produce, profile, quota, status, topic, transaction, user,
 };
+use connect::profiles::{self, ProfiledCommand};
 use failure::{Exit, Failure};
 use logs::{Logs, print_message};
-use profiles::ProfiledCommand;
+use output::question;
+use process::{host_names, runtime};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -88,7 +67,7 @@ fn report(failure: Failure) -> ExitCode {
 }
 
 fn parse_command_line() -> Result<ArgMatches, Failure> {
-    let given = args::command().try_get_matches().unwrap_or_else(|error| exit_with(error));
+    let given = command_line::command().try_get_matches().unwrap_or_else(|error| exit_with(error));
     let ProfiledCommand { matches, cluster } = profiles::apply(Cli::command(), given)?;
     cluster.into_iter().for_each(question::name_cluster);
     Ok(matches)
@@ -121,11 +100,11 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Status(args) | Command::Cluster(ClusterCommand::Health(args)) => {
             runtime::run(status::run(args, format))
         }
-        Command::Node(NodeCommand::Ping(args)) => runtime::run(node::ping::run(args, format)),
+        Command::Node(NodeCommand::Ping(args)) => runtime::run(commands::node::ping::run(args, format)),
         Command::Cluster(ClusterCommand::Nodes(args)) => runtime::run(cluster::nodes::run(args, format)),
         Command::Doctor(args) => runtime::run(doctor::run(args, matches, format)),
         Command::Debug(DebugCommand::Bundle(args)) => runtime::run(debug::bundle::run(args, format)),
-        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(node::log_level::run(args, format)),
+        Command::Node(NodeCommand::LogLevel(args)) => runtime::run(commands::node::log_level::run(args, format)),
         Command::Cluster(ClusterCommand::Remove(args)) => runtime::run(cluster::change::remove(args, format)),
         Command::Cluster(ClusterCommand::Replace(args)) => runtime::run(cluster::change::replace(args, format)),
         Command::Cluster(ClusterCommand::RaiseLevel(args)) => runtime::run(cluster::change::raise_level(args, format)),
@@ -137,13 +116,13 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Backup(BackupCommand::Create(args)) => runtime::run(backup::run(args, format)),
         Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, format)),
         Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, format)),
-        Command::Node(NodeCommand::Verify(args)) => node::verify::run(args, format),
+        Command::Node(NodeCommand::Verify(args)) => commands::node::verify::run(args, format),
         Command::Cluster(ClusterCommand::EraseDeleted(args)) => {
             runtime::run(cluster::erasure::erase_deleted(args, format))
         }
         Command::Cluster(ClusterCommand::Erasure(args)) => runtime::run(cluster::erasure::show_or_set(args, format)),
         Command::Cluster(ClusterCommand::Recover(args)) => cluster::recover::run(args, format),
-        Command::Node(NodeCommand::Scrub(args)) => runtime::run(node::scrub::run(args, format)),
+        Command::Node(NodeCommand::Scrub(args)) => runtime::run(commands::node::scrub::run(args, format)),
         Command::Topic(TopicCommand::Create(args)) => runtime::run(topic::settings::create(args, format)),
         Command::Topic(TopicCommand::List(args)) => runtime::run(topic::show::list(args, format)),
         Command::Topic(TopicCommand::Describe(args)) => runtime::run(topic::show::describe(args, format)),
@@ -173,8 +152,8 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Acl(AclCommand::Remove(args)) => runtime::run(acl::change::remove(args, format)),
         Command::Acl(AclCommand::List(args)) => runtime::run(acl::show::list(args, format)),
         Command::Acl(AclCommand::Check(args)) => runtime::run(acl::show::check(args, format)),
-        Command::Completions(args) => completions::completions(args, args::command()),
-        Command::Man(args) => completions::man(args, args::command().after_help(args::MANUAL)),
+        Command::Completions(args) => completions::completions(args, command_line::command()),
+        Command::Man(args) => completions::man(args, command_line::command().after_help(command_line::MANUAL)),
         Command::Certs(args) => certs::run(args, format),
         Command::Profile(command) => profile::run(command, format),
         Command::K8sHook(args) => runtime::run_on_one_thread(k8s_hook::run(args)),

@@ -5,7 +5,7 @@
 //! cargo run -p seedlog-client --example lock -- 127.0.0.1:8400 bob
 //! ```
 
-use seedlog_client::{ApiError, Cluster, Conditions, Error, Record};
+use seedlog_client::{ApiError, Cluster, Conditions, DEFAULT_TOPIC, Error, Record};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -13,14 +13,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let (Some(address), Some(name)) = (args.next(), args.next()) else {
         return Err("usage: lock ADDRESS[,ADDRESS...] NAME".into());
     };
-    let cluster = Cluster::connect(address.split(','))?;
-    let end = cluster.next_offset().await?;
+    let log = Cluster::connect(address.split(','))?.topic(DEFAULT_TOPIC).only_partition();
+    let end = log.next_offset().await?;
     let claim = Record { value: format!("{name} holds the lock").into(), ..Record::default() };
     let only_here = Conditions { expected_offset: Some(end), ..Conditions::default() };
-    match cluster.produce_if(vec![claim], &only_here).await {
+    match log.produce_if(vec![claim], &only_here).await {
         Ok(_) => println!("{name} holds the lock with the record at offset {end}"),
         Err(Error::Server(ApiError::ExpectedOffset { .. })) => {
-            let first = cluster.consume(end).await?;
+            let first = log.consume(end).await?;
             println!("{name} came too late: {}", String::from_utf8_lossy(&first.value));
         }
         // The client may hold the lock: the record at `end` tells.

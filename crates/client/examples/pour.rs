@@ -4,14 +4,14 @@
 //! seq 1000000 | cargo run --release -p seedlog-client --example pour -- 127.0.0.1:8400
 //! ```
 
-use seedlog_client::{Cluster, Delivery, ProducerOptions, Record};
+use seedlog_client::{Cluster, DEFAULT_TOPIC, Delivery, ProducerOptions, Record};
 use std::error::Error;
 use std::io::BufRead as _;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
     let address = std::env::args().nth(1).ok_or("usage: pour ADDRESS[,ADDRESS...] < LINES")?;
-    let producer = Cluster::connect(address.split(','))?.producer(ProducerOptions::default());
+    let producer = Cluster::connect(address.split(','))?.topic(DEFAULT_TOPIC).producer(ProducerOptions::default());
     let (sent, mut deliveries) = tokio::sync::mpsc::unbounded_channel::<Delivery>();
     #[allow(clippy::disallowed_methods, reason = "an application has its own runtime")]
     let settling = tokio::spawn(async move {

@@ -5,7 +5,7 @@
 //! cargo run -p seedlog-client --example produce -- 127.0.0.1:8400 new one two three
 //! ```
 
-use seedlog_client::{ApiError, Cluster, Conditions, Error, ProducerSequence, Record};
+use seedlog_client::{ApiError, Cluster, Conditions, DEFAULT_TOPIC, Error, ProducerSequence, Record};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -16,10 +16,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let cluster = Cluster::connect(address.split(','))?;
     let id = if id == "new" { cluster.register_producer().await? } else { id.parse()? };
     println!("the producer id is {id}");
+    let log = cluster.topic(DEFAULT_TOPIC).only_partition();
     for (sequence, value) in (0..).zip(args) {
         let producer = Some(ProducerSequence { id, epoch: 0, sequence });
         let record = Record { value: value.clone().into(), ..Record::default() };
-        match cluster.produce_if(vec![record], &Conditions { producer, ..Conditions::default() }).await {
+        match log.produce_if(vec![record], &Conditions { producer, ..Conditions::default() }).await {
             Ok(produced) if !produced.repeated => println!("{value} was appended, at offset {}", produced.first_offset),
             // The log knows the offsets of only the last five requests.
             Ok(_) | Err(Error::Server(ApiError::SequenceTooOld { .. })) => println!("{value} was already there"),

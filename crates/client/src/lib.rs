@@ -14,18 +14,18 @@
 //! use seedlog_client::{Cluster, Record};
 //!
 //! // One address of a running node is enough to find the others.
-//! let cluster = Cluster::connect([&address])?;
+//! let orders = Cluster::connect([&address])?.topic("orders");
 //! let record = Record { value: "hello".into(), ..Record::default() };
 //! // When this returns, the record is on the disks of a majority.
-//! let there = cluster.produce(record).await?;
-//! assert_eq!(cluster.consume(there.offset).await?.value, "hello");
+//! let written = orders.produce(record).await?;
+//! assert_eq!(orders.partition(written.partition).consume(written.offset).await?.value, "hello");
 //! # node.shutdown().await;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! A new client addresses the topic `default`. [`Cluster::topic`] and [`Cluster::partition`] address others.
-//! [`Cluster::consumer`] shares the partitions of a topic with other programs, and continues where it stopped.
+//! [`Cluster::topic`] returns a [`TopicClient`], and [`TopicClient::partition`] a [`PartitionClient`].
+//! [`TopicClient::consumer`] shares the partitions of a topic with other programs, and continues where it stopped.
 //!
 //! An application with its own traces gives a client the context of its current span: see [`Cluster::in_span`].
 //!
@@ -42,7 +42,6 @@ mod consumer;
 mod error;
 mod groups;
 pub mod kafka;
-pub mod mirror;
 mod options;
 mod produce_stream;
 mod produced;
@@ -55,7 +54,8 @@ mod transactions;
 pub use bookmarks::Bookmarks;
 pub use client::{Client, Fetch, Page, Start};
 pub use cluster::{
-    Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, Producer, ProducerOptions, Resume, TailError, TopicTail,
+    Backoff, Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, PartitionClient, Producer, ProducerOptions,
+    Resume, TailError, TopicClient, TopicTail,
 };
 pub use conditions::Conditions;
 pub use consumer::{Consumer, ConsumerOptions, Strategy};
@@ -80,4 +80,4 @@ pub use seedlog_records::{
 pub use seedlog_runtime::rpc::{BadAddress, Dialer, Login};
 pub use seedlog_runtime::tls;
 pub use seedlog_trace::Context as TraceContext;
-pub use tail::Tail;
+pub use tail::{FetchedBatches, Tail};

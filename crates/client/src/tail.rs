@@ -86,7 +86,7 @@ impl Tail {
 
 /// The batches of one response. There is none if compaction has removed all records that the read covered.
 #[derive(Debug)]
-pub(crate) struct FetchedBatches {
+pub struct FetchedBatches {
     pub batches: Vec<StoredBatch>,
     /// Where the next read starts.
     pub next_offset: u64,
@@ -98,7 +98,7 @@ pub(crate) struct FetchedBatches {
 
 impl FetchedBatches {
     /// Validates the offsets in `response`. `from` is the offset at which the read started, if it is known.
-    pub fn new(response: ConsumeResponse, from: Option<u64>) -> Result<FetchedBatches, Error> {
+    pub(crate) fn new(response: ConsumeResponse, from: Option<u64>) -> Result<FetchedBatches, Error> {
         let ConsumeResponse { batches, next_offset, end_offset, clean_end, tombstones_end, .. } = response;
         let from = from.unwrap_or(0);
         if next_offset <= from || next_offset < checked_end_offset(&batches, from)? {

@@ -3,8 +3,8 @@
 use crate::keys::Keys;
 use crate::member::{BadMember, Member};
 use crate::tuning;
+use seedlog_runtime::host_port::HostPort;
 use seedlog_runtime::watch;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 #[derive(Debug, Clone)]
@@ -63,29 +63,11 @@ pub struct BadJoinAddress {
 
 fn check_join_address(address: &str) -> Result<(), BadJoinAddress> {
     let bad = |why| BadJoinAddress { address: address.to_owned(), why };
-    if let Ok(addr) = address.parse::<SocketAddr>() {
-        if addr.port() == 0 {
-            return Err(bad("port 0 is not a valid port"));
-        }
-        if addr.ip().is_unspecified() {
-            return Err(bad("it means all addresses of a machine"));
-        }
-        return Ok(());
-    }
-
-    let (host, port) = address.rsplit_once(':').ok_or(bad("it must be HOST:PORT"))?;
-    match port.parse::<u16>() {
-        Ok(0) => return Err(bad("port 0 is not a valid port")),
-        Ok(_) => {}
-        Err(_) => return Err(bad("its port must be a number up to 65535")),
-    }
-
-    let is_name_character = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
-    match host {
-        "" => Err(bad("it must be HOST:PORT")),
-        _ if host.len() > 253 => Err(bad("no name is longer than 253 characters")),
-        _ if host.contains(':') => Err(bad("an IPv6 address goes in brackets")),
-        _ if !host.chars().all(is_name_character) => Err(bad("its host is neither an IP nor a name")),
+    match address.parse::<HostPort>() {
+        Err(_) => Err(bad("it must be HOST:PORT, with a number up to 65535 as its port, and IPv6 in brackets")),
+        Ok(parsed) if parsed.port == 0 => Err(bad("port 0 is not a valid port")),
+        Ok(parsed) if parsed.is_unspecified() => Err(bad("it means all addresses of a machine")),
+        Ok(parsed) if !parsed.has_valid_host() => Err(bad("its host is neither an IP nor a name")),
         _ => Ok(()),
     }
 }
@@ -107,7 +89,7 @@ mod tests {
             ("::1:8401", "brackets"),
             ("0.0.0.0:8401", "all addresses"),
             ("http://node-1:8401", "brackets"),
-            ("node 1:8401", "neither"),
+            ("node!:8401", "neither"),
         ] {
             let mut config = Config::new(member(1));
             config.join = vec!["10.0.0.2:8401".into(), address.into()];

@@ -22,6 +22,7 @@ mod dial;
 pub mod disk;
 mod fair_semaphore;
 pub mod histogram;
+pub mod host_port;
 mod lock;
 pub mod machine;
 pub mod member_ips;

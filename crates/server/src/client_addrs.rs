@@ -4,11 +4,11 @@
 //! it is told the configured [`ClientAddrs`] instead. If the node has an external port, the port at
 //! which the client arrived decides. With a single port, the node has to guess. See docs/guides/kafka.md#addresses.
 
+use seedlog_runtime::host_port::{HostPort, is_host_name};
 use seedlog_runtime::network::{is_loopback, is_neighbour};
 use seedlog_runtime::rpc::{Caller, PortRole};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
 const NAME_PLACEHOLDER: &str = "{name}";
@@ -140,21 +140,13 @@ fn host(address: &str) -> &str {
 
 /// Whether a client can call `text`. A node can listen on 0.0.0.0, but no client reaches it there.
 fn is_address(text: &str) -> bool {
-    let Some((host, port)) = text.rsplit_once(':') else { return false };
-    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(ip) => ip.parse::<Ipv6Addr>().is_ok_and(|ip| !ip.is_unspecified()),
-        None => is_host_name(host) && !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()),
-    };
-    is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
-}
-
-fn is_host_name(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+    text.parse::<HostPort>().is_ok_and(|it| it.has_valid_host() && !it.is_unspecified() && it.port > 0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::net::IpAddr;
 
     fn caller(from: &str, called: Option<&str>) -> Caller {
         Caller {

@@ -3,8 +3,8 @@
 
 use super::*;
 use seedlog_client::{
-    Cluster, ClusterOptions, Conditions, Delivered, Delivery, Dialer, Produced, ProducerOptions, ProducerSequence,
-    Start, TailError,
+    Cluster, ClusterOptions, Conditions, Delivered, Delivery, Dialer, PartitionClient, Produced, ProducerOptions,
+    ProducerSequence, Start, TailError, TopicClient,
 };
 use seedlog_runtime::rng::keyed;
 use tokio::sync::mpsc;
@@ -28,23 +28,25 @@ pub fn connect(client: u32, plan: &Plan) -> Cluster {
 }
 
 /// Creates a cluster client that is bound to a partition and to the id of its topic.
-pub fn connect_to_partition(client: u32, plan: &Plan, place: TopicPartition) -> Cluster {
+pub fn connect_to_partition(client: u32, plan: &Plan, place: TopicPartition) -> PartitionClient {
     connect_to_topic(client, plan, place).partition(place.partition)
 }
 
 /// Creates a cluster client that is bound to the topic of `place` and to its id.
-pub fn connect_to_topic(client: u32, plan: &Plan, place: TopicPartition) -> Cluster {
+pub fn connect_to_topic(client: u32, plan: &Plan, place: TopicPartition) -> TopicClient {
     connect(client, plan).topic(place.topic).topic_id(place.topic_id)
 }
 
 /// Numbers its records, and retries each batch until it is in the log exactly once.
 pub async fn produce(mut context: ClientContext) {
-    let cluster = connect_to_partition(context.client, &context.plan, context.place);
+    let topic = connect_to_topic(context.client, &context.plan, context.place);
+    let partition = topic.partition(context.place.partition);
     let mut next: Option<ProducerSequence> = None;
     while !context.is_over() {
         context.pause().await;
         let Some(position) = next else {
-            next = cluster.register_producer().await.ok().map(|id| ProducerSequence { id, epoch: 0, sequence: 0 });
+            next =
+                topic.cluster().register_producer().await.ok().map(|id| ProducerSequence { id, epoch: 0, sequence: 0 });
             continue;
         };
         let noted = Produce { sequence: Some(position.sequence.into()), life: position.id, ..Produce::default() };
@@ -54,7 +56,7 @@ pub async fn produce(mut context: ClientContext) {
         let mut may_be_written = false;
         loop {
             context.world.set_waiting(context.client, true);
-            let answer = cluster.produce_if(records.clone(), &conditions).await;
+            let answer = partition.produce_if(records.clone(), &conditions).await;
             context.world.set_waiting(context.client, false);
             let error = match answer {
                 Ok(produced) => {
@@ -98,14 +100,14 @@ pub fn is_out_of_sequence(error: &Error) -> bool {
 /// Several tasks of an application, which share one client and each wait for their records. Each record must be in the
 /// log exactly once.
 pub async fn produce_from_many_tasks(mut context: ClientContext) {
-    let cluster = connect_to_topic(context.client, &context.plan, context.place);
+    let topic = connect_to_topic(context.client, &context.plan, context.place);
     let call = |context: &mut ClientContext| {
-        let cluster = cluster.partition(context.choose_partition());
+        let partition = topic.partition(context.choose_partition());
         let world = context.world.clone();
         let client = context.client;
         let (call, mut records) = context.prepare_produce_of(1, Produce::default());
         async move {
-            let settled = cluster.produce(records.remove(0)).await;
+            let settled = partition.produce(records.remove(0)).await;
             record_delivery(&world, client, call, settled.clone());
             settled.is_ok()
         }
@@ -135,7 +137,7 @@ const TOO_LARGE_BYTES: usize = 17 << 10;
 /// Keeps many records in flight for all partitions of its topic. Each must be in the log exactly once. The client
 /// replaces its producer now and then, and about half of the producers stop at their first failure.
 pub async fn pipeline(mut context: ClientContext) {
-    let cluster = connect_to_topic(context.client, &context.plan, context.place);
+    let topic = connect_to_topic(context.client, &context.plan, context.place);
     let mut life = 0;
     let mut sequence = 0;
     while !context.is_over() {
@@ -147,7 +149,7 @@ pub async fn pipeline(mut context: ClientContext) {
             0 => 0,
             _ => 8_000,
         });
-        let producer = cluster.producer(ProducerOptions {
+        let producer = topic.producer(ProducerOptions {
             buffer_bytes_max: context.rng.random_range(1 << 10..32 << 10),
             batch_records_max: [1, 3, 1024][context.rng.random_range(0..3)],
             delivery_timeout,

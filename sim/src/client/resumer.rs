@@ -4,7 +4,7 @@
 
 use super::topics::PartitionAssignment;
 use super::*;
-use seedlog_client::{Cluster, ProducerOptions, Resume};
+use seedlog_client::{ProducerOptions, Resume, TopicClient};
 use seedlog_runtime::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub fn copier(
 
 /// Starts one run after another. `next` returns the next record of the input, if any, and adds its call to the history.
 async fn work(mut context: ClientContext, next: impl Fn(&mut ClientContext, Produce) -> Option<(CallId, Record)>) {
-    let cluster = cluster::connect_to_topic(context.client, &context.plan, context.place);
+    let topic = cluster::connect_to_topic(context.client, &context.plan, context.place);
     let mut kept = None::<ResumeState>;
     let mut sequence = 0;
     while !context.is_over() {
@@ -62,8 +62,11 @@ async fn work(mut context: ClientContext, next: impl Fn(&mut ClientContext, Prod
         let Some(stored) = &mut kept else {
             let sequences = vec![0; context.partitions() as usize];
             let input = VecDeque::new();
-            kept =
-                cluster.register_producer().await.ok().map(|producer_id| ResumeState { producer_id, sequences, input });
+            kept = topic.cluster().register_producer().await.ok().map(|producer_id| ResumeState {
+                producer_id,
+                sequences,
+                input,
+            });
             continue;
         };
         let count = context.rng.random_range(1..=RUN_RECORDS_MAX);
@@ -74,7 +77,7 @@ async fn work(mut context: ClientContext, next: impl Fn(&mut ClientContext, Prod
             stored.input.extend(next(&mut context, noted));
         }
 
-        let Err(error) = run(&mut context, &cluster, stored, count).await else { continue };
+        let Err(error) = run(&mut context, &topic, stored, count).await else { continue };
         context.world.event(format!("client {} ends a run: {error}", context.client));
         note_if_partition_gone(&context.world, context.client, context.place, &error);
         if cluster::is_out_of_sequence(&error) {
@@ -90,11 +93,11 @@ async fn work(mut context: ClientContext, next: impl Fn(&mut ClientContext, Prod
 /// Sends the first `count` records of the input.
 async fn run(
     context: &mut ClientContext,
-    cluster: &Cluster,
+    topic: &TopicClient,
     stored: &mut ResumeState,
     count: usize,
 ) -> Result<(), Error> {
-    let producer = cluster.producer(ProducerOptions {
+    let producer = topic.producer(ProducerOptions {
         resume: Some(Resume { producer_id: stored.producer_id, sequences: stored.sequences.clone() }),
         batch_records_max: [1, 3, 1024][context.rng.random_range(0..3)],
         delivery_timeout: Duration::from_millis([200, 8_000][context.rng.random_range(0..2)]),

@@ -149,8 +149,8 @@ fn print_totals(totals: &SweepTotals, seeds: &Range<u64>, options: PlanOptions, 
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    match humantime::parse_duration(text) {
-        Ok(duration) if !duration.is_zero() => Ok(duration),
+    match text.parse::<jiff::Span>().and_then(|span| span.to_duration(jiff::SpanRelativeTo::days_are_24_hours())) {
+        Ok(duration) if duration.is_positive() => Ok(duration.unsigned_abs()),
         _ => Err(format!("{text:?} is not a time such as 90s, 30m or 2h")),
     }
 }

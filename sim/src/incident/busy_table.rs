@@ -3,7 +3,7 @@
 use super::{IncidentContext, ScriptResult, change_of, expect_eq, record};
 use madsim::time::{Instant, sleep};
 use rand::RngExt as _;
-use seedlog_client::{Cluster, Fetch, Record, Start};
+use seedlog_client::{Fetch, Record, Start, TopicClient};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ async fn expire_tombstones(context: &mut IncidentContext) -> ScriptResult {
     expect_eq("tombstones have expired", table.info().await?.partitions[0].tombstones_end > 0, true)
 }
 
-async fn count_records(topic: &Cluster) -> ScriptResult<usize> {
+async fn count_records(topic: &TopicClient) -> ScriptResult<usize> {
     let fetch = Fetch { start: Start::Offset(0), records_max: 100, bytes_max: 1 << 20, wait: Duration::ZERO };
     Ok(topic.fetch(fetch).await?.len())
 }

@@ -6,7 +6,7 @@ use crate::machine::address;
 use futures_util::future::join_all;
 use madsim::time::{Instant, sleep};
 use rand::RngExt as _;
-use seedlog_client::{Client, Cluster};
+use seedlog_client::{Client, Cluster, TopicClient};
 use std::time::Duration;
 
 const RECORD_BYTES: usize = 8 << 10;
@@ -48,7 +48,7 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
 }
 
 /// Writes about `bytes` with a few keys. Fails if the cluster accepts no record for `stall_max`.
-async fn write(topic: &Cluster, partitions: u32, bytes: u64, stall_max: Duration) -> ScriptResult {
+async fn write(topic: &TopicClient, partitions: u32, bytes: u64, stall_max: Duration) -> ScriptResult {
     let mut written = 0;
     let mut progress_at = Instant::now();
     while u64::from(written) * (RECORD_BYTES as u64) < bytes {

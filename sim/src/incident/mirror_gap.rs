@@ -7,7 +7,7 @@ use crate::trace::Trace;
 use crate::world::World;
 use rand::RngExt as _;
 use seedlog_client::TopicChange;
-use seedlog_client::mirror::{Mirror, MirrorOptions};
+use seedlog_mirror::{Mirror, MirrorOptions};
 use seedlog_runtime::clock;
 use std::sync::Arc;
 use std::time::Duration;

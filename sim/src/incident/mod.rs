@@ -24,7 +24,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_api::v1::{ConfigChange, PartitionOffset};
 use seedlog_broker::Broker;
-use seedlog_client::{Cluster, ClusterOptions, Record, TopicChange};
+use seedlog_client::{Cluster, ClusterOptions, Record, TopicChange, TopicClient};
 use seedlog_runtime::clock;
 use seedlog_runtime::rng::keyed;
 use std::sync::Arc;
@@ -133,7 +133,7 @@ async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult 
 
 impl IncidentContext {
     /// Creates a topic with Kafka's `settings`, and returns its client.
-    async fn create_topic(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) -> ScriptResult<Cluster> {
+    async fn create_topic(&self, name: &str, partitions: u32, settings: &[(&str, &str)]) -> ScriptResult<TopicClient> {
         let topic = connect(&self.plan).topic(name);
         topic.create_topic(TopicChange { partitions: Some(partitions), ..change_of(settings) }).await?;
         self.world.event(format!("topic {name} is created with {partitions} partitions and {settings:?}"));
@@ -166,11 +166,11 @@ fn record(key: u32, value_bytes: usize) -> Record {
     Record { key: Some(key.to_string().into()), value: vec![7; value_bytes].into(), ..Record::default() }
 }
 
-async fn commit(topic: &Cluster, offset: u64) -> ScriptResult {
+async fn commit(topic: &TopicClient, offset: u64) -> ScriptResult {
     Ok(topic.commit(GROUP, vec![PartitionOffset { offset, ..PartitionOffset::default() }]).await?)
 }
 
-async fn committed(topic: &Cluster) -> ScriptResult<Option<u64>> {
+async fn committed(topic: &TopicClient) -> ScriptResult<Option<u64>> {
     Ok(topic.committed(GROUP).await?.partitions.first().and_then(|partition| partition.offset))
 }
 

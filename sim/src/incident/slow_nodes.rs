@@ -7,7 +7,7 @@ use prost::Message as _;
 use rand::RngExt as _;
 use seedlog_api::raft_v1::AppendRequest;
 use seedlog_broker::CleanerObstacle;
-use seedlog_client::Cluster;
+use seedlog_client::TopicClient;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::{Task, sim};
 use std::time::Duration;
@@ -126,7 +126,7 @@ fn limit_bandwidth(context: &IncidentContext, node: &Node, speed: f64, record_by
     });
 }
 
-async fn write_steadily(topic: Cluster, record_bytes: usize) {
+async fn write_steadily(topic: TopicClient, record_bytes: usize) {
     // Consecutive records overwrite distant keys, so that a pass rewrites the whole table.
     for key in (0..KEYS).cycle().step_by(37) {
         let pause = sleep(Duration::from_secs(1) / RECORDS_PER_S);

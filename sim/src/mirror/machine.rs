@@ -11,8 +11,8 @@ use crate::workload::consumer_groups::{ConsumerGroups, members};
 use crate::workload::transactions;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
-use seedlog_client::mirror::{Mirror, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus};
-use seedlog_client::{Cluster, Fetch, Start};
+use seedlog_client::{Cluster, Fetch, PartitionClient, Start};
+use seedlog_mirror::{Mirror, MirrorError, MirrorEvent, MirrorOptions, MirrorStatus};
 use seedlog_runtime::clock;
 use std::sync::Arc;
 
@@ -365,12 +365,12 @@ fn end_offset_sum(status: &MirrorStatus) -> u64 {
     status.partitions.iter().map(|partition| partition.destination.end).sum()
 }
 
-async fn read_all(cluster: &Cluster, world: &World) -> PartitionContents {
+async fn read_all(partition: &PartitionClient, world: &World) -> PartitionContents {
     let mut records: Vec<Record> = Vec::new();
     let mut at = 0;
     loop {
         let fetch = Fetch { start: Start::Offset(at), records_max: 256, bytes_max: 1 << 20, wait: Duration::ZERO };
-        match cluster.fetch(fetch).await {
+        match partition.fetch(fetch).await {
             Ok(read) => {
                 at = read.last().map_or(at, |record| record.offset + 1);
                 records.extend(read);

@@ -7,7 +7,7 @@ use crate::machine::address;
 use crate::spawn::SpawnBoxed as _;
 use madsim::task::NodeId;
 use madsim::time::sleep;
-use seedlog_client::{Cluster, ClusterOptions, ConsumerOptions, Error, ProducerOptions, Record, Start};
+use seedlog_client::{Cluster, ClusterOptions, ConsumerOptions, Error, ProducerOptions, Record, Start, TopicClient};
 use std::time::Duration;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -24,10 +24,10 @@ pub enum ClientRole {
 struct Application {
     client: u32,
     context: RollbackContext,
-    cluster: Cluster,
+    topic: TopicClient,
 }
 
-pub fn connect(context: &RollbackContext) -> Cluster {
+pub fn connect(context: &RollbackContext) -> TopicClient {
     let seeds = (1..=context.plan.nodes).map(|number| address(0, number));
     Cluster::connect_with(seeds, ClusterOptions::default()).expect("addresses").topic(TOPIC)
 }
@@ -41,7 +41,7 @@ pub fn start(context: &RollbackContext, role: ClientRole) -> NodeId {
     let machine = client_machine(client);
     let context = context.clone();
     drop(machine.spawn_boxed(async move {
-        let application = Application { client, cluster: connect(&context), context };
+        let application = Application { client, topic: connect(&context), context };
         match role {
             ClientRole::Tail => application.tail().await,
             ClientRole::TopicTail => application.tail_topic().await,
@@ -54,7 +54,7 @@ pub fn start(context: &RollbackContext, role: ClientRole) -> NodeId {
 
 impl Application {
     async fn tail(&self) {
-        let mut tail = self.cluster.partition(self.client % PARTITIONS).tail(Start::Earliest);
+        let mut tail = self.topic.partition(self.client % PARTITIONS).tail(Start::Earliest);
         loop {
             match tail.next().await {
                 Ok(record) => self.note_read(&record),
@@ -64,7 +64,7 @@ impl Application {
     }
 
     async fn tail_topic(&self) {
-        let mut tail = self.cluster.topic_tail(Start::Earliest);
+        let mut tail = self.topic.topic_tail(Start::Earliest);
         loop {
             match tail.next().await {
                 Ok(record) => self.note_read(&record),
@@ -82,7 +82,7 @@ impl Application {
             ..ConsumerOptions::default()
         };
         let mut consumer = loop {
-            match self.cluster.consumer(&group, options.clone()).await {
+            match self.topic.consumer(&group, options.clone()).await {
                 Ok(consumer) => break consumer,
                 Err(error) => self.back_off(&error).await,
             }
@@ -97,7 +97,7 @@ impl Application {
     }
 
     async fn produce(&self) {
-        let producer = self.cluster.producer(ProducerOptions::default());
+        let producer = self.topic.producer(ProducerOptions::default());
         let partition = PARTITIONS - 1;
         loop {
             sleep(PRODUCE_EVERY).await;

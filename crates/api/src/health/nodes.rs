@@ -196,13 +196,10 @@ impl Liveness {
     }
 }
 
-/// The time since the node has gone is rounded down to the largest unit that fits.
 fn gossip_text(gossip: &Gossip) -> String {
     let liveness = gossip.liveness();
     if !matches!(liveness, Liveness::Left | Liveness::Dead) {
         return liveness.name().to_owned();
     }
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)];
-    let (unit, unit_ms) = units.into_iter().find(|(_, ms)| gossip.gone_ms >= *ms).unwrap_or(("ms", 1));
-    format!("{} for {}{unit}", liveness.name(), gossip.gone_ms / unit_ms)
+    format!("{} for {}", liveness.name(), crate::rounded_age(gossip.gone_ms))
 }

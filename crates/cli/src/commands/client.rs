@@ -2,12 +2,12 @@
 
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
+use crate::output::table::table;
 use crate::output::{self, Output, counted};
 use crate::printable;
-use crate::table::table;
 use indicatif::HumanBytes;
+use seedlog_api::json::ClientListJson;
 use seedlog_client::{ClientUsage, ListClientsResponse, Share};
-use serde_json::{Value, json};
 
 /// A smaller part of a share is shown as a dash.
 const SHOWN_FRACTION_MIN: f64 = 0.01;
@@ -43,8 +43,8 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
             printable::line(node)
         );
     }
-    let ListClientsResponse { clients, shares, omitted_clients, missing_nodes, .. } = list;
-    let omitted = u64::from(omitted_clients);
+    let ListClientsResponse { clients, shares, omitted_clients, .. } = &list;
+    let omitted = u64::from(*omitted_clients);
 
     let head =
         ["USER", "CLIENT ID", "HOST", "NODE", "CONNECTIONS", "PRODUCED", "CONSUMED", "THROTTLED", "LARGEST SHARE"];
@@ -57,13 +57,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
         text += &table(["OWNER", "LIMIT", "NODE", "USED", "SHARE", "USAGE"], shares.iter().map(share_cells));
     }
 
-    let json = json!({
-        "clients": Vec::from_iter(clients.iter().map(client_json)),
-        "omitted_clients": omitted,
-        "shares": Vec::from_iter(shares.iter().map(share_json)),
-        "missing_nodes": missing_nodes,
-    });
-    output::result(format, &json, &text)
+    output::result(format, &ClientListJson::of(&list), &text)
 }
 
 fn client_cells(client: &ClientUsage) -> [String; 9] {
@@ -93,24 +87,4 @@ fn share_cells(share: &Share) -> [String; 6] {
 
 fn percent(share: &Share) -> String {
     format!("{}%", (100.0 * share.fraction()).floor())
-}
-
-/// The names are those of `GET /v1/clients`.
-fn client_json(client: &ClientUsage) -> Value {
-    json!({
-        "node": client.node,
-        "user": client.user,
-        "client_id": client.client_id,
-        "host": client.host,
-        "connections": client.connections,
-        "produced_bytes_per_s": client.produced_bytes_per_s,
-        "consumed_bytes_per_s": client.consumed_bytes_per_s,
-        "throttle_ms": client.throttle_ms,
-        "largest_share": client.largest_share.as_ref().map(share_json),
-    })
-}
-
-/// A share of the replicated state has no node.
-fn share_json(Share { owner, limit, used, max, is_local, node }: &Share) -> Value {
-    json!({ "node": is_local.then_some(node), "owner": owner, "limit": limit, "used": used, "max": max })
 }

@@ -1,10 +1,10 @@
 //! `seedlog profile`: creates, chooses, lists and deletes connection profiles.
 
 use crate::connect::Connection;
+use crate::connect::profiles::{NO_PROFILE, Profile, ProfileFile};
 use crate::failure::{Exit, Failure};
+use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};
-use crate::profiles::{NO_PROFILE, Profile, ProfileFile};
-use crate::table::{or_dash, table};
 use clap::Subcommand;
 use seedlog_runtime::text::shell_word;
 use serde_json::{Value, json};

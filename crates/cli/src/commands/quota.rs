@@ -1,10 +1,10 @@
 //! `seedlog quota set`, `list` and `delete`: manage the byte-rate quotas of users and client ids.
 
+use crate::args::size::Size;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
+use crate::output::table::table;
 use crate::output::{self, Output};
-use crate::size::Size;
-use crate::table::table;
 use clap::{ArgGroup, Args};
 use seedlog_client::Quota;
 use serde_json::{Value, json};

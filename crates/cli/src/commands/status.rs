@@ -1,14 +1,15 @@
 //! `seedlog status`: reports whether the cluster is healthy, and the state of each node.
 
-use crate::connect::{self, Connection};
+use crate::args::size::Size;
+use crate::connect::Connection;
+use crate::connect::survey;
 use crate::failure::{self, Exit, Failure};
+use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};
-use crate::size::Size;
-use crate::survey;
-use crate::table::{or_dash, table};
 use indicatif::DecimalBytes;
 use seedlog_api::health::{HealthVerdict, NodeRole, NodeStatus};
-use seedlog_client::{Gossip, HeldBack, LimitWarning, Server};
+use seedlog_api::json::GossipJson;
+use seedlog_client::{HeldBack, LimitWarning, Server};
 use seedlog_state::FeatureLevel;
 use serde_json::{Value, json};
 use std::process::ExitCode;
@@ -48,7 +49,7 @@ Examples:
   seedlog status --output json | jq -r '.members[] | select(.error != null).name'";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
-    let members = members(&connection).await?;
+    let members = survey::members(&connection).await?;
     let members_json: Vec<Value> = members.iter().map(as_json).collect();
     let HealthVerdict { state, summary, .. } = HealthVerdict::of(&members);
     let is_healthy = !state.has_problem();
@@ -66,16 +67,6 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
         eprintln!("seedlog: {warning}");
     }
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(failure::FAILED) })
-}
-
-/// All nodes that the cluster knows: voters, learners and non-members.
-///
-/// # Errors
-/// If no node at `--addr` responds. Other nodes need not respond.
-pub async fn members(connection: &Connection) -> Result<Vec<NodeStatus>, Failure> {
-    let first = connect::node(connection).await?;
-    let reached = survey::ask_directly(first.members.clone(), &connection.credentials.dialer()?).await;
-    Ok(survey::complete_through(&first, reached).await)
 }
 
 /// The feature level of the cluster, and the newest one that the node supports if it differs.
@@ -183,8 +174,6 @@ fn as_json(member: &NodeStatus) -> Value {
     let listed = &member.listed;
     let own = member.self_report.as_ref().ok();
     let access_control = own.and_then(|own| own.access_control.as_ref());
-    let gossip = |gossip: &Gossip| json!({ "addr": gossip.addr, "liveness": gossip.liveness().name(), "gone_ms": gossip.gone_ms });
-    let held = |held: &HeldBack| json!({ "bytes": held.bytes, "topics": held.topics, "what": held.what });
     let warning = |it: &LimitWarning| {
         let owner = Some(&it.owner).filter(|owner| !owner.is_empty());
         json!({ "limit": it.limit, "owner": owner, "used": it.used, "max": it.max, "what": it.what })
@@ -199,13 +188,13 @@ fn as_json(member: &NodeStatus) -> Value {
         "feature_level": Some(listed.feature_level).filter(|level| *level > 0),
         "cluster_feature_level": Some(listed.cluster_feature_level).filter(|level| *level > 0),
         "error": member.self_report.as_ref().err().map(ToString::to_string),
-        "gossip": listed.gossip.as_ref().map(gossip),
+        "gossip": listed.gossip.as_ref().map(GossipJson::of),
         "matched_index": listed.matched_index,
         "lag": member.lag,
         "term": own.map(|own| own.term),
         "kept_records": own.map(|own| own.kept_records),
         "appended_records": own.map(|own| own.appended_records),
-        "held_back": own.and_then(|own| own.held_back.as_ref()).map(held),
+        "held_back": own.and_then(|own| own.held_back.as_ref()),
         "policy_digest": access_control.map(|it| &it.policy_digest).filter(|digest| !digest.is_empty()),
         "accepts_passwords": access_control.map(|it| it.accepts_passwords),
         "memory_bytes": own.map(|own| own.memory_bytes),
@@ -226,7 +215,7 @@ fn as_json(member: &NodeStatus) -> Value {
 pub mod tests {
     use super::*;
     use seedlog_api::health::{NoReport, merge_reports};
-    use seedlog_client::{GetServersResponse, Liveness, Role};
+    use seedlog_client::{GetServersResponse, Gossip, Liveness, Role};
 
     /// As another node lists the node.
     fn listed(id: &str, role: Role) -> Server {
@@ -299,7 +288,7 @@ NAME    ROLE        ADDRESS        RECORDS  LAG  LEVEL   FREE     VERSION  STATE
 node-1  leader      10.0.0.1:8400  100      0    1 of 2  7.50 GB  0.1.0    ready
 node-2  voter       10.0.0.2:8400  100      2    1 of 2  7.50 GB  0.1.0    ready
 node-3  learner     10.0.0.3:8400  -        8    1       -        -        unreachable (gossip: dead for 2h)
-node-4  non-member  10.0.0.4:8400  -        -    -       -        -        unreachable (gossip: left for 900ms)
+node-4  non-member  10.0.0.4:8400  -        -    -       -        -        unreachable (gossip: left for 0s)
 node-5  non-member  10.0.0.5:8400  -        -    -       -        -        waits for a cluster (gossip: alive)
 ";
         assert_eq!(as_text(&cluster()), wanted);

@@ -1,15 +1,16 @@
 //! `seedlog transaction list` and `seedlog transaction abort`: let an operator find and end an open transaction that
 //! blocks consumers of committed records.
 
+use crate::args::moment::Age;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::moment::Age;
+use crate::output::question::confirm_action;
+use crate::output::table::table;
 use crate::output::{self, Output, counted};
-use crate::question::confirm_action;
-use crate::table::table;
 use clap::Args;
+use seedlog_api::rounded_age;
 use seedlog_client::{Transaction, TransactionTopic};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::cmp::Reverse;
 
 /// The most topics and groups that a row of the table names.
@@ -54,7 +55,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
         let topics = it.topics.iter().map(topic_text).collect();
         [
             it.transactional_id.clone(),
-            age_text(it.age_ms),
+            rounded_age(it.age_ms),
             Age(it.timeout_ms.into()).to_string(),
             abbreviated_list(topics),
             abbreviated_list(it.groups.clone()),
@@ -65,8 +66,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     } else {
         table(["TRANSACTIONAL ID", "OPEN FOR", "TIMEOUT", "TOPICS", "GROUPS"], transactions.iter().map(row))
     };
-    let json: Vec<Value> = transactions.iter().map(as_json).collect();
-    output::result(format, &json!({ "transactions": json }), &text)
+    output::result(format, &json!({ "transactions": transactions }), &text)
 }
 
 pub async fn abort(args: AbortArgs, format: Output) -> Exit {
@@ -81,7 +81,7 @@ pub async fn abort(args: AbortArgs, format: Output) -> Exit {
     let partitions = transaction.topics.iter().map(|topic| topic.partitions.len() as u64).sum();
     let what = format!(
         "the transaction of {id:?}, open for {}, with its records in {}",
-        age_text(transaction.age_ms),
+        rounded_age(transaction.age_ms),
         counted(partitions, "partition")
     );
     if !args.yes {
@@ -89,12 +89,7 @@ pub async fn abort(args: AbortArgs, format: Output) -> Exit {
     }
 
     client.abort_transaction(transaction).await.map_err(|error| Failure::change(&addr, error))?;
-    output::change(format, &as_json(transaction), &format!("aborted {what}\n"))
-}
-
-/// Formats an age, rounded down to whole seconds.
-pub fn age_text(age_ms: u64) -> String {
-    if age_ms < 1000 { "under 1s".to_owned() } else { Age(age_ms - age_ms % 1000).to_string() }
+    output::change(format, transaction, &format!("aborted {what}\n"))
 }
 
 fn topic_text(topic: &TransactionTopic) -> String {
@@ -110,15 +105,4 @@ fn abbreviated_list(names: Vec<String>) -> String {
         1..=NAMES_MAX => names.join(", "),
         count => format!("{} and {} more", names[..NAMES_MAX].join(", "), count - NAMES_MAX),
     }
-}
-
-fn as_json(transaction: &Transaction) -> Value {
-    let topic = |it: &TransactionTopic| json!({ "name": it.name, "partitions": it.partitions });
-    json!({
-        "transactional_id": transaction.transactional_id,
-        "age_ms": transaction.age_ms,
-        "timeout_ms": transaction.timeout_ms,
-        "topics": transaction.topics.iter().map(topic).collect::<Vec<_>>(),
-        "groups": transaction.groups,
-    })
 }

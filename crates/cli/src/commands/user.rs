@@ -1,18 +1,18 @@
 //! `seedlog user add`, `list` and `delete`: manage the users that log in with a password. `add` also prints the
 //! settings with which Kafka clients log in as the new user.
 
+use crate::args::password;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure, UNKNOWN_OUTCOME};
+use crate::output::question::confirm_action;
+use crate::output::table::table;
 use crate::output::{self, Output, counted};
-use crate::password;
-use crate::question::confirm_action;
-use crate::table::table;
 use clap::Args;
 use rand::distr::{Alphanumeric, SampleString as _};
 use seedlog_client::{ApiError, Error, GetServersResponse, Outcome, User};
 use seedlog_runtime::text::shell_word;
 use seedlog_state::access::{Principal, check_user_name};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -170,8 +170,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     } else {
         table(["NAME", "MECHANISMS"], users.iter().map(row))
     };
-    let json: Vec<Value> = users.iter().map(|it| json!({ "name": it.name, "mechanisms": it.mechanisms })).collect();
-    output::result(format, &json!({ "users": json }), &text)
+    output::result(format, &json!({ "users": users }), &text)
 }
 
 pub async fn delete(args: DeleteArgs, format: Output) -> Exit {

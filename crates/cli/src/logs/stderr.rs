@@ -56,7 +56,7 @@ fn format_line(level: &str, what: impl std::fmt::Display) -> String {
     if !IS_JSON.load(Ordering::Relaxed) {
         return printable::lines(what) + "\n";
     }
-    let now = crate::moment::format_timestamp(clock::wall_ms() as i64);
+    let now = crate::args::moment::format_timestamp(clock::wall_ms() as i64);
     format!("{}\n", json!({ "timestamp": now, "level": level, "message": what, "target": "seedlog" }))
 }
 

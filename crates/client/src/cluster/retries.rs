@@ -6,9 +6,8 @@ use rand::RngExt as _;
 use seedlog_runtime::clock::{self, Instant};
 use std::time::Duration;
 
-/// The first pause between two attempts. Each further pause is twice as long, up to `BACKOFF_MAX`.
-pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(10);
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// The retry state of one call. With a call timeout of zero, the call has one attempt per known address instead of a
 /// deadline.
@@ -16,7 +15,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(500);
 pub(crate) struct CallRetries {
     pub deadline: Instant,
     call_timeout: Duration,
-    pause: Duration,
+    backoff: Backoff,
     failed_attempts: usize,
     /// An attempt with an unknown outcome may have written the records.
     pub maybe_written: bool,
@@ -27,7 +26,7 @@ impl CallRetries {
         CallRetries {
             deadline: clock::now() + call_timeout,
             call_timeout,
-            pause: BACKOFF_MIN,
+            backoff: Backoff::default(),
             failed_attempts: 0,
             maybe_written: false,
         }
@@ -36,7 +35,7 @@ impl CallRetries {
     /// Pauses before the next attempt. Returns false if there is no time for one.
     pub async fn wait_for_retry(&mut self, resolver: &Resolver) -> bool {
         self.failed_attempts += 1;
-        let pause = next_backoff(&mut self.pause);
+        let pause = self.backoff.next_pause();
         let in_time = if self.call_timeout.is_zero() {
             self.failed_attempts < resolver.address_count()
         } else {
@@ -70,9 +69,23 @@ impl CallRetries {
     }
 }
 
-/// Returns between half of `pause` and all of it, and doubles `pause`. The jitter keeps clients from retrying in step.
-pub(crate) fn next_backoff(pause: &mut Duration) -> Duration {
-    let current = *pause;
-    *pause = (current * 2).min(BACKOFF_MAX);
-    seedlog_runtime::rng("client pause").random_range(current / 2..=current)
+/// The pauses between the attempts of a call. Each is about twice as long as the last, from 10 ms up to 500 ms.
+#[derive(Debug, Clone, Copy)]
+pub struct Backoff {
+    next_pause_max: Duration,
+}
+
+impl Default for Backoff {
+    fn default() -> Backoff {
+        Backoff { next_pause_max: PAUSE_MIN }
+    }
+}
+
+impl Backoff {
+    /// The length is random, so that clients do not retry in step.
+    pub fn next_pause(&mut self) -> Duration {
+        let pause_max = self.next_pause_max;
+        self.next_pause_max = (pause_max * 2).min(PAUSE_MAX);
+        seedlog_runtime::rng("client pause").random_range(pause_max / 2..=pause_max)
+    }
 }

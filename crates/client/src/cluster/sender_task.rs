@@ -4,7 +4,7 @@
 use super::options::ProducerOptions;
 use super::pipeline::Pipeline;
 use super::resolver::{ChosenNode, Resolver};
-use super::retries::{BACKOFF_MIN, next_backoff};
+use super::retries::Backoff;
 use crate::bookmarks::Bookmarks;
 use crate::client::Client;
 use crate::error::Error;
@@ -88,7 +88,7 @@ impl SenderTask {
 
     pub async fn run(mut self) {
         let shared = self.shared.clone();
-        let mut pause = BACKOFF_MIN;
+        let mut backoff = Backoff::default();
         // The number of failures since the last acknowledgement.
         let mut failures = 0;
         let mut last_error = Error::NoServer { why: "timed out before contacting a node".to_owned() };
@@ -100,7 +100,7 @@ impl SenderTask {
             let result = self.send_to_one_node(deadline, &last_error, &mut acked).await;
             if acked {
                 failures = 0;
-                pause = BACKOFF_MIN;
+                backoff = Backoff::default();
             }
             if let Err(error) = result {
                 failures += 1;
@@ -110,7 +110,7 @@ impl SenderTask {
                 last_error = shared.pipeline().most_informative_error(&error);
             }
             if !acked {
-                clock::sleep(next_backoff(&mut pause)).await;
+                clock::sleep(backoff.next_pause()).await;
             }
         }
     }

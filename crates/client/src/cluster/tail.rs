@@ -1,8 +1,8 @@
 //! [`ClusterTail`]: reads one partition as a stream, and fails over to another node when the stream breaks or stalls.
 
-use super::Cluster;
 use super::position::TailPosition;
 use super::retries::CallRetries;
+use super::{Cluster, PartitionClient};
 use crate::client::{Client, Fetch, Start};
 use crate::error::Error;
 use crate::tail::{RecordBuffer, Tail};
@@ -35,7 +35,7 @@ use std::time::Duration;
 /// ```
 #[derive(Debug)]
 pub struct ClusterTail {
-    cluster: Cluster,
+    partition: PartitionClient,
     position: TailPosition,
     stream: Option<NodeStream>,
 }
@@ -50,8 +50,12 @@ struct NodeStream {
 }
 
 impl ClusterTail {
-    pub(super) fn new(cluster: Cluster, start: Start) -> ClusterTail {
-        ClusterTail { cluster, position: TailPosition::new(start), stream: None }
+    pub(super) fn new(partition: PartitionClient, start: Start) -> ClusterTail {
+        ClusterTail { partition, position: TailPosition::new(start), stream: None }
+    }
+
+    fn cluster(&self) -> &Cluster {
+        &self.partition.topic.cluster
     }
 
     /// Waits for the next record. Dropping the future loses no record.
@@ -99,7 +103,7 @@ impl ClusterTail {
 
     /// `None` if the tail has only moved past a gap.
     async fn next_with_retries(&mut self) -> Result<Option<Record>, Error> {
-        let mut retries = CallRetries::new(self.cluster.options.call_timeout);
+        let mut retries = CallRetries::new(self.cluster().options.call_timeout);
         loop {
             let error = match self.try_next(&mut retries).await {
                 Ok(record) => return Ok(record),
@@ -108,9 +112,9 @@ impl ClusterTail {
             if let Some(stream) = self.stream.take()
                 && error.is_transient()
             {
-                self.cluster.resolver.note_failure(&stream.address);
+                self.cluster().resolver.note_failure(&stream.address);
             }
-            if !error.is_transient() || !retries.wait_for_retry(&self.cluster.resolver).await {
+            if !error.is_transient() || !retries.wait_for_retry(&self.cluster().resolver).await {
                 return Err(error);
             }
         }
@@ -137,7 +141,7 @@ impl ClusterTail {
     /// The id of the topic, once it is known. The tail never reads another topic with the same name: it fails with
     /// [`ApiError::TopicDeleted`](crate::ApiError::TopicDeleted).
     pub fn topic_id(&self) -> Option<u32> {
-        self.cluster.target.topic_id.or(self.cluster.target.is_default().then_some(0))
+        self.partition.topic.target.topic_id.or(self.partition.topic.target.is_default().then_some(0))
     }
 
     async fn try_next(&mut self, retries: &mut CallRetries) -> Result<Option<Record>, Error> {
@@ -154,7 +158,7 @@ impl ClusterTail {
             // Keep the start time in the stream, so that cancelling and repeating the call does not restart the
             // timeout.
             let idle_since = *stream.idle_since.get_or_insert_with(clock::now);
-            let idle_timeout = self.cluster.options.idle_timeout;
+            let idle_timeout = self.partition.topic.cluster.options.idle_timeout;
             let receiving = stream.responses.receive(self.position.read_from().offset());
             if let Ok(response) = clock::timeout(idle_since + idle_timeout - clock::now(), receiving).await {
                 let closed = || Error::StreamBroken { why: "the node closed the stream".to_owned() };
@@ -170,7 +174,7 @@ impl ClusterTail {
                 stream.idle_since = None;
             }
             // The partition is just idle, so a later failure gets the full call timeout for its retries.
-            *retries = CallRetries::new(self.cluster.options.call_timeout);
+            *retries = CallRetries::new(self.cluster().options.call_timeout);
         }
     }
 
@@ -182,20 +186,20 @@ impl ClusterTail {
 
         self.position.rewind();
         if self.topic_id().is_none() {
-            self.cluster.target.topic_id = Some(Box::pin(self.cluster.info()).await?.id);
+            self.partition.topic.target.topic_id = Some(Box::pin(self.partition.topic.info()).await?.id);
         }
         if self.position.read_from() == Start::Latest {
-            let end = Box::pin(self.cluster.stable_end()).await?;
+            let end = Box::pin(self.partition.stable_end()).await?;
             self.position.move_to(end);
         }
 
-        let picked = Box::pin(self.cluster.resolver.pick_for_read(retries.deadline)).await?;
+        let picked = Box::pin(self.cluster().resolver.pick_for_read(retries.deadline)).await?;
         // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
-        let client = self.cluster.configure_client(picked.client);
+        let client = self.cluster().configure_client(picked.client, &self.partition.topic.target);
         let opening = Box::pin(open_stream(client, &mut self.position));
         match retries.with_timeout(opening).await {
             Ok(responses) => {
-                self.cluster.resolver.note_success(&picked.address);
+                self.cluster().resolver.note_success(&picked.address);
                 Ok(NodeStream {
                     address: picked.address,
                     responses,
@@ -205,7 +209,7 @@ impl ClusterTail {
             }
             Err(error) => {
                 if error.is_transient() {
-                    self.cluster.resolver.note_failure(&picked.address);
+                    self.cluster().resolver.note_failure(&picked.address);
                 }
                 Err(error)
             }
@@ -217,7 +221,7 @@ impl ClusterTail {
     /// # Errors
     /// If there is one, so that the stream should have returned it.
     async fn check_not_stalled(&mut self, idle_timeout: Duration) -> Result<(), Error> {
-        let error = match self.cluster.fetch_page(probe(&self.position)).await {
+        let error = match self.partition.fetch_page(probe(&self.position)).await {
             Ok(_) => return Err(Error::Deadline { after: idle_timeout }),
             Err(error) => error,
         };

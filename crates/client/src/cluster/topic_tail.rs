@@ -7,7 +7,7 @@
 //! the topic frequently, and reads only the partitions that have grown.
 
 use super::position::TailPosition;
-use super::{Cluster, NodePreference};
+use super::{PartitionClient, TopicClient};
 use crate::client::{Fetch, Start};
 use crate::error::Error;
 use crate::tail::{FetchedBatches, RecordBuffer};
@@ -42,7 +42,7 @@ pub struct TailError {
 /// The records of all partitions of a topic, including future records and future partitions. Each record comes once,
 /// and those of one partition come in order. The tail keeps at most 17 responses, each of about 512 KiB or one batch.
 pub struct TopicTail {
-    cluster: Cluster,
+    topic: TopicClient,
     /// The initial position in a newly discovered partition.
     start: TailPosition,
     cursors: BTreeMap<u32, PartitionCursor>,
@@ -104,9 +104,9 @@ impl PartitionCursor {
 }
 
 impl TopicTail {
-    pub(super) fn new(cluster: Cluster, start: Start) -> TopicTail {
+    pub(super) fn new(topic: TopicClient, start: Start) -> TopicTail {
         TopicTail {
-            cluster,
+            topic,
             start: TailPosition::new(start),
             cursors: BTreeMap::new(),
             read_queue: VecDeque::new(),
@@ -120,8 +120,8 @@ impl TopicTail {
     }
 
     /// A tail without partitions. [`TopicTail::seek`] adds one. `cluster` must have the id of its topic.
-    pub(crate) fn selective(cluster: Cluster) -> TopicTail {
-        TopicTail { is_described: true, is_selective: true, ..TopicTail::new(cluster, Start::Earliest) }
+    pub(crate) fn selective(topic: TopicClient) -> TopicTail {
+        TopicTail { is_described: true, is_selective: true, ..TopicTail::new(topic, Start::Earliest) }
     }
 
     /// Waits for the next record of any partition. Dropping the future loses no record.
@@ -208,7 +208,7 @@ impl TopicTail {
 
     /// The id of the topic, once it is known. The tail never reads another topic with the same name.
     pub fn topic_id(&self) -> Option<u32> {
-        self.cluster.target.topic_id
+        self.topic.target.topic_id
     }
 
     fn cursor(&mut self, partition: u32) -> &mut PartitionCursor {
@@ -239,7 +239,7 @@ impl TopicTail {
     }
 
     fn begin_reads(&mut self) {
-        let options = &self.cluster.options;
+        let options = &self.topic.cluster.options;
         let wait = match options.call_timeout {
             _ if !self.uses_long_polls() => Duration::ZERO,
             Duration::ZERO => options.idle_timeout,
@@ -250,19 +250,13 @@ impl TopicTail {
             && self.reads.len() < READS_MAX.get()
             && let Some(partition) = self.read_queue.pop_front()
         {
-            let cluster = self.cluster.partition(partition);
+            let client = self.topic.partition(partition);
             let start = self.cursors[&partition].position.read_from();
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
             let first = self.cursors[&partition].first;
             let reading = Task::spawn(async move {
-                let read = cluster
-                    .call_idempotent(
-                        |client| async move { client.fetch_batches(fetch).await },
-                        wait,
-                        NodePreference::Follower,
-                    )
-                    .await;
-                if let Some(end) = end_of_trimmed(&cluster, start, first, &read).await {
+                let read = client.fetch_batches(fetch, 0).await;
+                if let Some(end) = end_of_trimmed(&client, start, first, &read).await {
                     tracing::warn!(partition, "offsets {first}..{end} were deleted before this read");
                 }
                 read
@@ -296,20 +290,20 @@ impl TopicTail {
     fn poll_description(&mut self, context: &mut Context<'_>) -> Poll<Result<Topic, Error>> {
         let pause = if self.uses_long_polls() { NEW_PARTITIONS_POLL_INTERVAL } else { NEW_RECORDS_POLL_INTERVAL };
         let describe_task = self.describe_task.get_or_insert_with(|| {
-            let cluster = self.cluster.clone();
+            let topic = self.topic.clone();
             let pauses = self.is_described;
             Task::spawn(async move {
                 if pauses {
                     clock::sleep(pause).await;
                 }
-                cluster.info().await
+                topic.info().await
             })
         });
         Pin::new(describe_task).poll(context)
     }
 
     fn apply_description(&mut self, topic: &Topic) {
-        self.cluster.target.topic_id = Some(topic.id);
+        self.topic.target.topic_id = Some(topic.id);
         for (number, partition) in (0..).zip(&topic.partitions) {
             if self.is_selective && !self.cursors.contains_key(&number) {
                 continue;
@@ -348,7 +342,7 @@ impl TopicTail {
 
 /// Detects records that were trimmed between the description of a partition, when it began at `first`, and the first
 /// read from a symbolic start. Returns the end of the offsets that the tail may have missed.
-async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &ReadResult) -> Option<u64> {
+async fn end_of_trimmed(partition: &PartitionClient, start: Start, first: u64, read: &ReadResult) -> Option<u64> {
     let began = match read {
         Ok(fetched) => fetched.batches.first().map_or(fetched.next_offset, |it| it.first_offset + u64::from(it.skip)),
         Err(error) => error.out_of_range()?.start,
@@ -366,6 +360,6 @@ async fn end_of_trimmed(partition: &Cluster, start: Start, first: u64, read: &Re
 
 impl fmt::Debug for TopicTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TopicTail").field("target", &self.cluster.target).finish_non_exhaustive()
+        f.debug_struct("TopicTail").field("target", &self.topic.target).finish_non_exhaustive()
     }
 }

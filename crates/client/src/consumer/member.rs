@@ -194,7 +194,7 @@ impl MemberTask {
         // The time in which the cluster does not respond does not count.
         let mut waited = Duration::ZERO;
         loop {
-            let group = self.with_heartbeats(|| shared.cluster.describe_group(&shared.group)).await?;
+            let group = self.with_heartbeats(|| shared.topic.cluster.describe_group(&shared.group)).await?;
             let own = group.topics.iter().filter(|topic| topic.name == self.session.topic);
             if own.flat_map(|topic| &topic.partitions).any(|partition| !partition.member_id.is_empty()) {
                 return Ok(());
@@ -282,7 +282,7 @@ async fn revoke(changes: &mpsc::UnboundedSender<AssignmentChange>, partitions: V
 async fn take_partitions(shared: &ConsumerState, added: &[u32], start: Start) -> Result<Vec<AddedPartition>, Error> {
     // A join has neither bookmarks nor the topic id. This call detects a rollback and a deleted topic, also for a
     // member that reads nothing.
-    let partitions = shared.cluster.committed(&shared.group).await?.partitions;
+    let partitions = shared.topic.committed(&shared.group).await?.partitions;
     if added.is_empty() && !shared.progress.borrow().partitions.is_empty() {
         return Ok(Vec::new());
     }
@@ -353,7 +353,7 @@ async fn resolve_start(
         Start::Time(_) if offsets.start == offsets.end => Ok(offsets.end),
         Start::Time(_) => {
             let fetch = Fetch { start, records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-            match shared.cluster.partition(partition).fetch(fetch).await {
+            match shared.topic.partition(partition).fetch(fetch).await {
                 Ok(records) => Ok(records.first().map_or(offsets.end, |record| record.offset)),
                 Err(error) if error.out_of_range().is_some() => Ok(offsets.end),
                 Err(error) => Err(error),

@@ -9,12 +9,12 @@ mod session;
 
 pub use options::{ConsumerOptions, Strategy};
 
-use crate::cluster::{Cluster, CoordinatorClient, TailError, TailItem, TopicTail};
+use crate::cluster::{CoordinatorClient, TailError, TailItem, TopicClient, TopicTail};
 use crate::error::Error;
 use member::{AddedPartition, AssignmentChange};
 use progress::ConsumerState;
 use seedlog_api::ApiError;
-use seedlog_api::v1::{GroupTopic, Record};
+use seedlog_api::v1::Record;
 use seedlog_runtime::{Task, clock, select, watch};
 use session::GroupSession;
 use std::collections::BTreeMap;
@@ -77,25 +77,19 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    pub(crate) fn start(cluster: Cluster, group: &str, topic: &GroupTopic, options: ConsumerOptions) -> Consumer {
-        let cluster = cluster.topic(&topic.name).topic_id(topic.id);
+    pub(crate) fn start(topic: TopicClient, topic_name: String, group: &str, options: ConsumerOptions) -> Consumer {
         let session_timeout = options.session_timeout;
         let shared = Arc::new(ConsumerState {
-            cluster: cluster.clone(),
+            topic: topic.clone(),
             group: group.to_owned(),
             progress: watch::channel(Default::default()).0,
             session_end: watch::channel(None).0,
             commit_lock: Default::default(),
         });
 
-        let coordinator = CoordinatorClient::new(cluster.clone(), session_timeout);
-        let session = GroupSession {
-            shared: shared.clone(),
-            topic: topic.name.clone(),
-            options,
-            coordinator,
-            assignment_inputs: None,
-        };
+        let coordinator = CoordinatorClient::new(topic.cluster.clone(), session_timeout);
+        let session =
+            GroupSession { shared: shared.clone(), topic: topic_name, options, coordinator, assignment_inputs: None };
         let (change_sender, changes) = mpsc::unbounded_channel();
         let (error_sender, transient_errors) = mpsc::channel(1);
         let task = Task::spawn(member::run(session, change_sender, error_sender));
@@ -106,7 +100,7 @@ impl Consumer {
             task: Ok(task),
             changes,
             transient_errors,
-            tail: TopicTail::selective(cluster),
+            tail: TopicTail::selective(topic),
             ends: BTreeMap::new(),
             past_end_errors: Vec::new(),
             is_assigned: false,
@@ -227,7 +221,7 @@ impl Consumer {
 
         let member_id = shared.progress.borrow().member_id.clone();
         if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_transient) {
-            let mut coordinator = CoordinatorClient::new(shared.cluster.clone(), session_timeout);
+            let mut coordinator = CoordinatorClient::new(shared.topic.cluster.clone(), session_timeout);
             // If the request fails, the session ends by itself.
             let _ = clock::timeout(session_timeout, session::leave(&mut coordinator, &shared.group, member_id)).await;
         }

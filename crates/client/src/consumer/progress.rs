@@ -1,7 +1,7 @@
 //! The state that a consumer shares with its background task (`member.rs`), and the commit of its offsets. The consumer
 //! advances the processed offsets at each poll; both of them can commit.
 
-use crate::cluster::Cluster;
+use crate::cluster::TopicClient;
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, PartitionOffset};
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 pub struct ConsumerState {
     /// The client for the topic. It is pinned to the topic id, and shares its bookmarks with the tail.
-    pub cluster: Cluster,
+    pub topic: TopicClient,
     pub group: String,
     pub progress: watch::Sender<MemberProgress>,
     /// The earliest time at which the session can expire. After that, another member may own the partitions.
@@ -97,7 +97,7 @@ impl ConsumerState {
         let offset = |&(partition, offset): &(u32, u64)| PartitionOffset { partition, offset, metadata: String::new() };
         let request = CommitOffsetsRequest {
             group: self.group.clone(),
-            topics: vec![self.cluster.target.offsets(offsets.iter().map(offset).collect())],
+            topics: vec![self.topic.target.offsets(offsets.iter().map(offset).collect())],
             member_id,
             generation: generation.cast_unsigned(),
             ..CommitOffsetsRequest::default()
@@ -128,7 +128,7 @@ impl ConsumerState {
     }
 
     async fn send(&self, request: CommitOffsetsRequest) -> Result<(), Error> {
-        self.cluster.commit_offsets(request).await.map_err(|error| match error {
+        self.topic.cluster.commit_offsets(request).await.map_err(|error| match error {
             Error::Unsettled { last } => *last,
             error => error,
         })

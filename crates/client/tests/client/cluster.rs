@@ -116,13 +116,13 @@ async fn one_address_is_enough_and_writes_go_to_the_leader_and_reads_to_follower
     let group = Group::of(3).await;
     let cluster = group.cluster(&[2]);
     for offset in 0..4 {
-        assert_eq!(cluster.produce_batch(records(&["a"])).await.unwrap().first_offset, offset);
+        assert_eq!(log_of(&cluster).produce_batch(records(&["a"])).await.unwrap().first_offset, offset);
     }
     for offset in 0..4 {
-        assert_eq!(cluster.consume(offset).await.unwrap().offset, offset);
+        assert_eq!(log_of(&cluster).consume(offset).await.unwrap().offset, offset);
     }
     assert_eq!((group.produced(), group.read()), (vec![4, 0, 0], vec![0, 2, 2]));
-    assert_eq!(cluster.next_offset().await.unwrap(), 4);
+    assert_eq!(log_of(&cluster).next_offset().await.unwrap(), 4);
     assert_eq!(cluster.members().await.unwrap().servers.len(), 3);
 }
 
@@ -130,22 +130,22 @@ async fn one_address_is_enough_and_writes_go_to_the_leader_and_reads_to_follower
 async fn one_server_is_leader_and_reader_alike() {
     let group = Group::of(1).await;
     let cluster = group.cluster(&[0]);
-    cluster.produce_batch(records(&["a"])).await.unwrap();
-    assert_eq!(cluster.consume(0).await.unwrap().value, "a");
+    log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
+    assert_eq!(log_of(&cluster).consume(0).await.unwrap().value, "a");
 }
 
 #[tokio::test]
 async fn a_follower_that_is_down_gets_no_reads_and_the_leader_serves_them_if_all_are_down() {
     let group = Group::of(3).await;
     let cluster = group.cluster(&[0, 1, 2]);
-    cluster.produce_batch(records(&["a"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
     group.nodes[1].seen.down.store(true, Relaxed);
     for _ in 0..6 {
-        cluster.consume(0).await.unwrap();
+        log_of(&cluster).consume(0).await.unwrap();
     }
     assert_eq!(group.read()[1], 1, "it was tried once");
     group.nodes[2].seen.down.store(true, Relaxed);
-    cluster.consume(0).await.unwrap();
+    log_of(&cluster).consume(0).await.unwrap();
     assert_eq!(group.read()[0], 1);
 }
 
@@ -153,16 +153,16 @@ async fn a_follower_that_is_down_gets_no_reads_and_the_leader_serves_them_if_all
 async fn the_leader_of_the_highest_term_gets_the_writes() {
     let group = Group::of(3).await;
     let cluster = group.cluster(&[0]);
-    cluster.produce_batch(records(&["a"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
     // Server 0 is cut off: it still claims to lead, but commits no records.
     group.tells(1, 2, 2);
     group.tells(2, 2, 2);
-    let produced = cluster.produce_if(records(&[MUTE]), &sequence(0)).await.unwrap();
+    let produced = log_of(&cluster).produce_if(records(&[MUTE]), &sequence(0)).await.unwrap();
     assert_eq!((produced.first_offset, produced.repeated), (1, true), "another one says that it is there");
     // After this pause the client no longer avoids a node because of a failure.
     clock::sleep(Duration::from_secs(3)).await;
     let before = group.produced();
-    cluster.produce_batch(records(&["b"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["b"])).await.unwrap();
     assert_eq!(group.produced(), [before[0], before[1], before[2] + 1]);
 }
 
@@ -171,9 +171,9 @@ async fn a_call_that_may_have_written_is_repeated_only_with_a_sequence() {
     let lost = async |conditions: Conditions| {
         let group = Group::of(3).await;
         let cluster = group.cluster(&[0, 1, 2]);
-        cluster.produce_batch(records(&["a"])).await.unwrap();
+        log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
         group.nodes[0].seen.down.store(true, Relaxed);
-        let produced = cluster.produce_if(records(&["b"]), &conditions).await;
+        let produced = log_of(&cluster).produce_if(records(&["b"]), &conditions).await;
         (produced.map_err(|error| error.outcome()), group.produced())
     };
     let (produced, tried) = lost(Conditions::default()).await;
@@ -190,7 +190,7 @@ async fn a_call_that_wrote_nothing_is_repeated_until_its_timeout() {
     // On a busy machine, the timeout can come while a try is under way.
     let (error, tries) = loop {
         let before = group.produced().iter().sum::<u32>();
-        match cluster.produce_batch(records(&[LEADERLESS])).await.unwrap_err() {
+        match log_of(&cluster).produce_batch(records(&[LEADERLESS])).await.unwrap_err() {
             Error::Deadline { .. } => {}
             error => break (error, group.produced().iter().sum::<u32>() - before),
         }
@@ -204,14 +204,14 @@ async fn a_tail_goes_on_elsewhere_when_its_server_ends_it_or_gives_nothing() {
     let group = Group::of(3).await;
     let cluster = group.cluster(&[0]);
     let values: Vec<String> = (0..10).map(|n| n.to_string()).collect();
-    cluster.produce_batch(values[..5].iter().map(|value| record(value)).collect()).await.unwrap();
+    log_of(&cluster).produce_batch(values[..5].iter().map(|value| record(value)).collect()).await.unwrap();
     group.nodes[1].seen.stalled.store(true, Relaxed);
-    let mut tail = cluster.tail(Start::Offset(1));
+    let mut tail = log_of(&cluster).tail(Start::Offset(1));
     for offset in 1..5 {
         assert_eq!(tail.next().await.unwrap().offset, offset);
     }
     // The node of the stream stops sending records. The other nodes have them.
-    cluster.produce_batch(values[5..].iter().map(|value| record(value)).collect()).await.unwrap();
+    log_of(&cluster).produce_batch(values[5..].iter().map(|value| record(value)).collect()).await.unwrap();
     for offset in 5..10 {
         let next = clock::timeout(Duration::from_secs(20), tail.next()).await.expect("another one has it");
         assert_eq!((tail.offset(), next.unwrap().value), (Some(offset + 1), values[offset as usize].clone().into()));
@@ -222,15 +222,15 @@ async fn a_tail_goes_on_elsewhere_when_its_server_ends_it_or_gives_nothing() {
 async fn a_tail_from_the_latest_record_begins_where_the_log_ended_at_its_first_call() {
     let group = Group::of(3).await;
     let cluster = group.cluster(&[1]);
-    cluster.produce_batch(records(&["a", "b"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["a", "b"])).await.unwrap();
     for node in &group.nodes {
         node.seen.stalled.store(true, Relaxed);
     }
-    let mut tail = cluster.tail(Start::Latest);
+    let mut tail = log_of(&cluster).tail(Start::Latest);
     assert_eq!(tail.offset(), None);
     assert!(clock::timeout(SHORT, tail.next()).await.is_err());
     assert_eq!(tail.offset(), Some(2));
-    cluster.produce_batch(records(&["c", "d"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["c", "d"])).await.unwrap();
     for node in &group.nodes {
         node.seen.stalled.store(false, Relaxed);
     }
@@ -238,7 +238,7 @@ async fn a_tail_from_the_latest_record_begins_where_the_log_ended_at_its_first_c
     tail.seek(1);
     assert_eq!(tail.next().await.unwrap().value, "b");
     // The tail notices the silence even if each call waits only for a short time.
-    cluster.produce_batch(records(&["e"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["e"])).await.unwrap();
     for node in &group.nodes {
         node.seen.stalled.store(true, Relaxed);
     }
@@ -265,7 +265,7 @@ async fn a_tail_from_the_latest_record_begins_where_the_log_ended_at_its_first_c
 async fn without_a_server_the_call_fails_in_time_with_the_reason() {
     let options = ClusterOptions { call_timeout: SHORT, ..ClusterOptions::default() };
     let cluster = Cluster::connect_with(["127.0.0.1:9"], options).unwrap();
-    let error = cluster.produce_batch(records(&["a"])).await.unwrap_err();
+    let error = log_of(&cluster).produce_batch(records(&["a"])).await.unwrap_err();
     assert!(matches!(&error, Error::NoServer { why } if why.contains("127.0.0.1:9")), "{error}");
     assert_eq!(error.outcome(), Outcome::NotWritten);
     assert!(Cluster::connect(["no address"]).is_err());
@@ -278,12 +278,12 @@ async fn a_call_ends_in_time_although_a_try_would_take_longer() {
     let options =
         ClusterOptions { call_timeout: SHORT * 2, attempt_timeout: Duration::from_secs(60), ..Group::options() };
     let cluster = group.cluster_with(&[0, 1, 2], options);
-    cluster.produce_batch(records(&["a"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
     for node in &group.nodes {
         node.seen.silent.store(true, Relaxed);
     }
     let asked = clock::now();
-    let error = cluster.produce_if(records(&["b"]), &sequence(0)).await.unwrap_err();
+    let error = log_of(&cluster).produce_if(records(&["b"]), &sequence(0)).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown);
     assert!(asked.elapsed() < SHORT * 10, "{:?}", asked.elapsed());
 }
@@ -295,12 +295,12 @@ async fn with_a_timeout_of_zero_each_server_is_tried_once() {
     let cluster = group.cluster_with(&[0, 1, 2], options);
     cluster.ready(Duration::from_secs(20)).await.unwrap();
     group.nodes[0].seen.down.store(true, Relaxed);
-    assert_eq!(cluster.produce_if(records(&["a"]), &sequence(0)).await.unwrap().first_offset, 0);
+    assert_eq!(log_of(&cluster).produce_if(records(&["a"]), &sequence(0)).await.unwrap().first_offset, 0);
     for node in &group.nodes {
         node.seen.down.store(true, Relaxed);
     }
     let before: u32 = group.produced().iter().sum();
-    cluster.produce_if(records(&["b"]), &sequence(1)).await.unwrap_err();
+    log_of(&cluster).produce_if(records(&["b"]), &sequence(1)).await.unwrap_err();
     assert_eq!(group.produced().iter().sum::<u32>() - before, 3);
 }
 
@@ -315,14 +315,14 @@ async fn a_server_of_another_cluster_gets_nothing_and_is_named() {
     let seeds = ours.addresses.iter().chain(&other.addresses);
     let options = ClusterOptions { refresh_every: SHORT, ..Group::options() };
     let cluster = Cluster::connect_with(seeds, options).unwrap();
-    cluster.produce_batch(records(&["a"])).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
     other.nodes[0].seen.down.store(false, Relaxed);
     other.asked_again().await;
     for node in &ours.nodes {
         node.seen.down.store(true, Relaxed);
     }
-    cluster.produce_if(records(&["b"]), &sequence(0)).await.unwrap_err();
-    cluster.consume(0).await.unwrap_err();
+    log_of(&cluster).produce_if(records(&["b"]), &sequence(0)).await.unwrap_err();
+    log_of(&cluster).consume(0).await.unwrap_err();
     assert_eq!((other.produced(), other.read()), (vec![0], vec![0]));
 
     // Another cluster now has the addresses of the first one.
@@ -331,7 +331,7 @@ async fn a_server_of_another_cluster_gets_nothing_and_is_named() {
     }
     ours.belongs_to("a third");
     ours.asked_again().await;
-    let error = cluster.produce_if(records(&["c"]), &sequence(0)).await.unwrap_err().to_string();
+    let error = log_of(&cluster).produce_if(records(&["c"]), &sequence(0)).await.unwrap_err().to_string();
     let wanted = format!("{} belongs to a third", ours.addresses[0]);
     assert!(error.contains(&wanted) && error.ends_with("; the expected cluster is ours"), "{error}");
     assert_eq!(ours.nodes[0].values(), ["a"]);
@@ -345,13 +345,17 @@ async fn without_writes_a_follower_that_moved_is_found_at_its_new_address() {
     group.advertises(0, &[&leader, &old]);
     group.advertises(1, &[&leader, &old]);
     let cluster = group.cluster_with(&[0], ClusterOptions { refresh_every: SHORT, ..Group::options() });
-    cluster.produce_batch(records(&["a"])).await.unwrap();
-    cluster.consume(0).await.unwrap();
+    log_of(&cluster).produce_batch(records(&["a"])).await.unwrap();
+    log_of(&cluster).consume(0).await.unwrap();
     group.advertises(0, &[&leader, &new]);
     let moved = async {
         while group.read()[2] == 0 {
-            cluster.consume(0).await.unwrap();
+            log_of(&cluster).consume(0).await.unwrap();
         }
     };
     clock::timeout(Duration::from_secs(20), moved).await.expect("it is read from where it is now");
+}
+
+pub fn log_of(cluster: &Cluster) -> seedlog_client::PartitionClient {
+    cluster.topic("default").only_partition()
 }

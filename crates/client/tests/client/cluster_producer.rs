@@ -1,6 +1,6 @@
 //! The producer of a cluster: many records at a time, in order and each once.
 
-use crate::cluster::{Group, SHORT};
+use crate::cluster::{Group, SHORT, log_of};
 use crate::memory_log::*;
 use futures_util::future::join_all;
 use seedlog_client::{
@@ -14,7 +14,8 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(20);
 
 fn producer(group: &Group) -> Producer {
-    group.cluster(&[0, 1, 2]).producer(ProducerOptions { delivery_timeout: LIMIT, ..ProducerOptions::default() })
+    log_of(&group.cluster(&[0, 1, 2]))
+        .producer(ProducerOptions { delivery_timeout: LIMIT, ..ProducerOptions::default() })
 }
 
 /// Sends all values without waiting, and then returns the result of each.
@@ -105,7 +106,7 @@ async fn a_record_that_no_server_accepts_in_time_is_reported_as_not_written() {
     for node in &group.nodes {
         node.seen.down.store(true, Relaxed);
     }
-    let producer = group.cluster(&[0]).producer(options);
+    let producer = log_of(&group.cluster(&[0])).producer(options);
     assert_eq!(offsets(&sent(&producer, &["a", "b"]).await), [Err(Outcome::NotWritten); 2]);
     for node in &group.nodes {
         node.seen.down.store(false, Relaxed);
@@ -117,7 +118,7 @@ async fn a_record_that_no_server_accepts_in_time_is_reported_as_not_written() {
 async fn an_unanswered_record_is_given_up_in_time_and_its_outcome_is_open() {
     let group = Group::of(3).await;
     let options = ProducerOptions { delivery_timeout: SHORT * 2, ..ProducerOptions::default() };
-    let producer = group.cluster(&[0]).producer(options);
+    let producer = log_of(&group.cluster(&[0])).producer(options);
     sent(&producer, &["a"]).await;
     for node in &group.nodes {
         node.seen.silent.store(true, Relaxed);
@@ -136,7 +137,7 @@ async fn records_without_an_outcome_take_bounded_memory() {
         node.seen.down.store(true, Relaxed);
     }
     let options = ProducerOptions { buffer_bytes_max: 1_000, ..ProducerOptions::default() };
-    let producer = group.cluster(&[0]).producer(options);
+    let producer = log_of(&group.cluster(&[0])).producer(options);
     let mut deliveries = Vec::new();
     while let Ok(taken) = clock::timeout(SHORT, producer.send(record("a"))).await {
         deliveries.push(taken.unwrap());
@@ -160,7 +161,7 @@ async fn accepted_records_are_sent_although_the_producer_is_dropped() {
 #[tokio::test]
 async fn a_record_that_no_message_can_hold_is_refused_at_once() {
     let group = Group::of(1).await;
-    let producer = group.cluster(&[0]).producer(ProducerOptions::default());
+    let producer = log_of(&group.cluster(&[0])).producer(ProducerOptions::default());
     let error = producer.send(record(&"x".repeat(64 << 20))).await.unwrap_err();
     assert!(matches!(error, Error::RequestTooLarge { .. }), "{error}");
 }
@@ -182,12 +183,12 @@ async fn followers_forward_the_records_if_the_leader_cannot_be_reached() {
 async fn an_id_that_cannot_be_one_is_refused_with_the_limit() {
     let group = Group::of(1).await;
     let resume = Some(Resume { producer_id: 1, sequences: vec![1 << 31] });
-    let producer = group.cluster(&[0]).producer(ProducerOptions { resume, ..ProducerOptions::default() });
+    let producer = log_of(&group.cluster(&[0])).producer(ProducerOptions { resume, ..ProducerOptions::default() });
     let error = producer.send(record("a")).await.unwrap_err();
     assert_eq!(error.to_string(), "the sequence is 2147483648, the limit is 2147483647");
     let negative = ProducerSequence { id: 1 << 63, ..ProducerSequence::default() };
     let conditions = Conditions { producer: Some(negative), ..Conditions::default() };
-    let error = group.cluster(&[0]).produce_if(records(&["a"]), &conditions).await.unwrap_err();
+    let error = log_of(&group.cluster(&[0])).produce_if(records(&["a"]), &conditions).await.unwrap_err();
     assert!(error.to_string().contains("the limit is 9223372036854775807"), "{error}");
     assert!(group.nodes[0].values().is_empty());
 }
@@ -197,7 +198,7 @@ async fn in_order(group: &Group, seeds: &[usize], options: ProducerOptions) -> P
     let cluster = group.cluster(seeds);
     // With a zero `delivery_timeout` the producer would not wait for the leader.
     cluster.ready(LIMIT).await.unwrap();
-    cluster.producer(ProducerOptions { continue_on_error: false, ..options })
+    log_of(&cluster).producer(ProducerOptions { continue_on_error: false, ..options })
 }
 
 #[tokio::test]
@@ -287,11 +288,14 @@ async fn calls_of_many_tasks_share_one_stream_and_a_refused_one_fails_alone() {
     let cluster = group.cluster(&[1]);
     let call = |number: u64| {
         let cluster = cluster.clone();
-        seedlog_runtime::spawn(async move { cluster.produce(record(&number.to_string())).await.unwrap().offset })
+        seedlog_runtime::spawn(
+            async move { log_of(&cluster).produce(record(&number.to_string())).await.unwrap().offset },
+        )
     };
     let offsets: BTreeSet<u64> = join_all((0..100).map(call)).await.into_iter().map(Result::unwrap).collect();
     assert_eq!(offsets, (0..100).collect());
-    let (refused, accepted) = tokio::join!(cluster.produce(record(LARGE)), cluster.produce(record("a")));
+    let (refused, accepted) =
+        tokio::join!(log_of(&cluster).produce(record(LARGE)), log_of(&cluster).produce(record("a")));
     assert_eq!((refused.unwrap_err().outcome(), accepted.unwrap().offset), (Outcome::NotWritten, 100));
     let streams: u32 = group.nodes[1..].iter().map(|node| node.seen.streams.load(Relaxed)).sum();
     assert_eq!(streams, 0, "the leader gets all of them");
@@ -301,9 +305,9 @@ async fn calls_of_many_tasks_share_one_stream_and_a_refused_one_fails_alone() {
 async fn a_client_whose_call_was_fenced_can_write_again() {
     let group = Group::of(1).await;
     let cluster = group.cluster(&[0]);
-    let fenced = cluster.produce(record(FENCED)).await.unwrap_err();
+    let fenced = log_of(&cluster).produce(record(FENCED)).await.unwrap_err();
     assert_eq!(fenced, Error::Server(ApiError::Fenced { given: None, current: 3 }));
-    assert_eq!(cluster.produce(record("a")).await.unwrap().offset, 0);
+    assert_eq!(log_of(&cluster).produce(record("a")).await.unwrap().offset, 0);
 }
 
 #[tokio::test]

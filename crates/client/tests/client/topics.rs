@@ -3,7 +3,8 @@
 use crate::memory_log::record;
 use seedlog_agent::{Agent, Config};
 use seedlog_client::{
-    ApiError, Cluster, ClusterOptions, Error, ProducerOptions, Record, Start, TopicChange, partition_of_key,
+    ApiError, Cluster, ClusterOptions, Error, ProducerOptions, Record, Start, TopicChange, TopicClient,
+    partition_of_key,
 };
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ fn partitions(count: u32) -> TopicChange {
 }
 
 /// Runs `test` with a client of the topic `orders`, which does not exist yet.
-async fn with_topic(test: impl AsyncFnOnce(Cluster)) {
+async fn with_topic(test: impl AsyncFnOnce(TopicClient)) {
     let dir = tempfile::tempdir().unwrap();
     let config = Config::new(dir.path().into(), ([127, 0, 0, 1], 0).into());
     let node = Agent::start(config, Arc::new(seedlog_runtime::disk::RealDisk)).await.unwrap();

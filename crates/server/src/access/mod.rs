@@ -76,7 +76,7 @@ async fn commit_access(
         Err(_) => return committed,
     };
     for change in &changes {
-        audit(service, change, outcome);
+        audit(&service, change, outcome);
     }
     committed
 }

@@ -28,7 +28,7 @@ pub fn add_health(services: Services, service: Option<&Service>, serving: watch:
 pub async fn run(service: Service, serving: watch::Sender<bool>) {
     let checking = async {
         while service.monitor().stop_reason().is_none() {
-            let is_ready = unready_reasons(service).is_empty();
+            let is_ready = unready_reasons(&service).is_empty();
             serving.send_if_modified(|was_ready| std::mem::replace(was_ready, is_ready) != is_ready);
             clock::sleep(CHECK_INTERVAL).await;
         }

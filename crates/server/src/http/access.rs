@@ -8,21 +8,10 @@ use crate::access::acls::list_acls;
 use crate::access::users::list_users;
 use crate::service::Service;
 use axum::response::Response;
-use seedlog_api::v1::{Acl, ListAclsRequest, ListUsersRequest, User};
+use seedlog_api::v1::{Acl, ListAclsRequest, ListUsersRequest};
 use seedlog_auth::Permission;
 use serde::Serialize;
 use serde_json::json;
-
-#[derive(Serialize)]
-struct UserListOut {
-    users: Vec<UserOut>,
-}
-
-#[derive(Serialize)]
-struct UserOut {
-    name: String,
-    mechanisms: Vec<String>,
-}
 
 #[derive(Serialize)]
 struct AclListOut {
@@ -46,8 +35,7 @@ pub fn caller(service: &Service) -> Response {
 
 pub async fn users(service: &Service) -> Result<Response, HttpError> {
     let list = list_users(service, ListUsersRequest {}).await?;
-    let users = list.users.into_iter().map(|User { name, mechanisms }| UserOut { name, mechanisms });
-    Ok(response::json(&UserListOut { users: users.collect() }))
+    Ok(response::json(&json!({ "users": list.users })))
 }
 
 pub async fn acls(service: &Service, query: &Query) -> Result<Response, HttpError> {

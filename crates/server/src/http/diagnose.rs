@@ -7,8 +7,9 @@ use crate::diagnostics::Diagnostics;
 use crate::native;
 use crate::service::Service;
 use axum::response::Response;
-use seedlog_api::v1::{DiagnoseRequest, Finding, SetLogLevelsRequest};
-use serde::{Deserialize, Serialize};
+use seedlog_api::json::FindingJson;
+use seedlog_api::v1::{DiagnoseRequest, SetLogLevelsRequest};
+use serde::Deserialize;
 use serde_json::json;
 
 const LEVELS_SYNTAX: &str = r#"{"levels":["<module>=<level>"]}"#;
@@ -19,29 +20,10 @@ struct LogLevelsJson {
     levels: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct DiagnosisJson {
-    findings: Vec<FindingJson>,
-    clock_ms: u64,
-}
-
-#[derive(Serialize)]
-struct FindingJson {
-    reason: String,
-    certainty: String,
-    what: String,
-    advice: String,
-}
-
 pub async fn diagnose(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
     let found = native::diagnose::diagnose(service, diagnostics, DiagnoseRequest::default()).await?;
-    let findings = found.findings.into_iter().map(finding_json).collect();
-    Ok(response::json(&DiagnosisJson { findings, clock_ms: found.clock_ms }))
-}
-
-fn finding_json(found: Finding) -> FindingJson {
-    let certainty = found.certainty().as_str_name().trim_start_matches("CERTAINTY_").to_lowercase();
-    FindingJson { reason: found.reason, certainty, what: found.what, advice: found.advice }
+    let findings = Vec::from_iter(found.findings.iter().map(FindingJson::of));
+    Ok(response::json(&json!({ "findings": findings, "clock_ms": found.clock_ms })))
 }
 
 /// Returns the current log filter, by applying an empty list of changes.

@@ -10,12 +10,13 @@ use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::ApiError;
+use seedlog_api::json::{GroupJson, GroupSummaryJson};
 use seedlog_api::v1::{
-    CommitOffsetsRequest, DeleteGroupRequest, DescribeGroupRequest, GetOffsetsRequest, Group, GroupMember,
-    GroupPartition, GroupTopic, ListGroupsRequest, PartitionOffset, TopicOffsets,
+    CommitOffsetsRequest, DeleteGroupRequest, DescribeGroupRequest, GetOffsetsRequest, GroupPartition, GroupTopic,
+    ListGroupsRequest, PartitionOffset, TopicOffsets,
 };
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 const COMMIT_SYNTAX: &str = r#"{"offsets":[{"topic":"orders","partition":<number>,"offset":<number>}]}"#;
 
@@ -39,46 +40,15 @@ struct OffsetIn {
 
 #[derive(Serialize)]
 struct GroupListOut<'a> {
-    groups: Vec<GroupSummaryOut<'a>>,
+    groups: Vec<GroupSummaryJson<'a>>,
     has_more: bool,
-}
-
-#[derive(Serialize)]
-struct GroupSummaryOut<'a> {
-    name: &'a str,
-    generation: u32,
-    is_rebalancing: bool,
-    protocol: &'a str,
-    strategy: &'a str,
-    member_count: usize,
-    topics: Vec<&'a str>,
-    lag: Option<u64>,
-    lag_ms: Option<u64>,
-    status: &'static str,
-    uncommitted_partitions: usize,
 }
 
 #[derive(Serialize)]
 struct GroupDescriptionOut<'a> {
     #[serde(flatten)]
-    summary: GroupSummaryOut<'a>,
-    members: Vec<Value>,
-    partitions: Vec<PartitionOut<'a>>,
-    blocking_transactions: Vec<Value>,
+    group: GroupJson<'a>,
     allowed: Vec<&'static str>,
-}
-
-#[derive(Serialize)]
-struct PartitionOut<'a> {
-    topic: &'a str,
-    partition: u32,
-    offset: Option<u64>,
-    first_offset: u64,
-    next_offset: u64,
-    lag: Option<u64>,
-    lag_ms: Option<u64>,
-    stalled_ms: Option<u64>,
-    member_id: &'a str,
 }
 
 #[derive(Serialize)]
@@ -99,7 +69,7 @@ pub async fn list(service: &Service, diagnostics: &Diagnostics, query: &Query) -
     let after = query.text("after").unwrap_or_default().to_owned();
     let topic = query.text("topic").map(str::to_owned);
     let list = native::groups::list_groups(service, diagnostics, ListGroupsRequest { after, topic }).await?;
-    let groups: Vec<_> = list.groups.iter().map(summary).collect();
+    let groups: Vec<_> = list.groups.iter().map(GroupSummaryJson::of).collect();
     Ok(response::json(&GroupListOut { groups, has_more: list.has_more }))
 }
 
@@ -108,27 +78,8 @@ pub async fn describe(service: &Service, diagnostics: &Diagnostics, name: &str) 
         native::groups::describe_group(service, diagnostics, DescribeGroupRequest { group: decode_name(name)? })
             .await?;
     let group = described.group.unwrap_or_default();
-
-    let partitions = partitions(&group.topics).map(|(topic, it)| PartitionOut {
-        topic: &topic.name,
-        partition: it.partition,
-        offset: it.offset,
-        first_offset: it.first_offset,
-        next_offset: it.next_offset,
-        lag: it.lag,
-        lag_ms: it.lag_ms,
-        stalled_ms: it.stalled_ms,
-        member_id: &it.member_id,
-    });
-    let members = group.members.iter().map(member).collect();
     let allowed = access::allowed_on_group(service, &group.name);
-    Ok(response::json(&GroupDescriptionOut {
-        summary: summary(&group),
-        members,
-        partitions: partitions.collect(),
-        blocking_transactions: group.topics.iter().flat_map(blocking_transactions).collect(),
-        allowed,
-    }))
+    Ok(response::json(&GroupDescriptionOut { group: GroupJson::of(&group), allowed }))
 }
 
 pub async fn delete(service: &Service, name: &str) -> Result<Response, HttpError> {
@@ -182,32 +133,4 @@ pub(super) fn decode_name(name: &str) -> Result<String, ApiError> {
 
 fn partitions(topics: &[GroupTopic]) -> impl Iterator<Item = (&GroupTopic, &GroupPartition)> {
     topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
-}
-
-fn blocking_transactions(topic: &GroupTopic) -> impl Iterator<Item = Value> {
-    topic.blocking_transactions.iter().map(|it| {
-        let id = Some(&it.transactional_id).filter(|id| !id.is_empty());
-        json!({ "transactional_id": id, "age_ms": it.age_ms, "topic": topic.name, "partitions": it.partitions })
-    })
-}
-
-fn member(member: &GroupMember) -> Value {
-    let GroupMember { id, instance_id, client_id, host } = member;
-    json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host })
-}
-
-fn summary(group: &Group) -> GroupSummaryOut<'_> {
-    GroupSummaryOut {
-        name: &group.name,
-        generation: group.generation,
-        is_rebalancing: group.is_rebalancing,
-        protocol: &group.protocol,
-        strategy: &group.strategy,
-        member_count: group.members.len(),
-        topics: group.topics.iter().map(|topic| &*topic.name).collect(),
-        lag: group.lag(),
-        lag_ms: group.lag_ms(),
-        status: group.status().name(),
-        uncommitted_partitions: group.uncommitted_partitions(),
-    }
 }

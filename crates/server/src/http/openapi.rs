@@ -15,9 +15,9 @@ mod tests {
     use super::DOCUMENT;
     use crate::http::failure::BadBody;
     use crate::http::failure::HttpError;
-    use crate::http::metrics::Format;
     use crate::http::query::BadQuery;
     use crate::http::routes::ROUTES;
+    use crate::metrics::format::Format;
     use seedlog_api::ApiError;
     use serde_json::Value;
     use std::collections::BTreeSet;

@@ -7,7 +7,8 @@ use crate::native;
 use crate::service::Service;
 use axum::response::Response;
 use seedlog_api::health::{HealthVerdict, NoReport, NodeRole, NodeStatus, merge_survey};
-use seedlog_api::v1::{GetServersResponse, Gossip, Server, SurveyServersRequest};
+use seedlog_api::json::GossipJson;
+use seedlog_api::v1::{GetServersResponse, HeldBack, Server, SurveyServersRequest};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -57,25 +58,10 @@ struct LocalStatus {
     /// Null if it is not known.
     disk_free_bytes: Option<u64>,
     /// Null unless deleted records take much space.
-    held_back: Option<HeldBackJson>,
+    held_back: Option<HeldBack>,
     /// Null if the node has no ACL files.
     policy_digest: Option<String>,
     accepts_passwords: bool,
-}
-
-#[derive(Serialize)]
-struct HeldBackJson {
-    bytes: u64,
-    topics: Vec<String>,
-    what: String,
-    advice: String,
-}
-
-#[derive(Serialize)]
-struct GossipJson {
-    addr: String,
-    liveness: &'static str,
-    gone_ms: u64,
 }
 
 pub async fn servers(service: &Service, diagnostics: &Diagnostics) -> Result<Response, HttpError> {
@@ -114,10 +100,6 @@ fn non_member_json(non_member: Server) -> ServerJson {
     ServerJson { role: "non_member", ..server_json(non_member) }
 }
 
-fn gossip_json(gossip: Gossip) -> GossipJson {
-    GossipJson { liveness: gossip.liveness().name(), addr: gossip.addr, gone_ms: gossip.gone_ms }
-}
-
 fn server_json(server: Server) -> ServerJson {
     let is_this_node = server.is_own();
     let role = NodeRole::of_member(&server).name();
@@ -136,17 +118,12 @@ fn server_json(server: Server) -> ServerJson {
         heartbeat_ms_least: Some(server.heartbeat_ms_least).filter(|least| *least > 0),
         not_ready: Some(server.not_ready).filter(|why| !why.is_empty()),
         disk_free_bytes: server.disk_free_bytes,
-        held_back: server.held_back.map(|held| HeldBackJson {
-            bytes: held.bytes,
-            topics: held.topics,
-            what: held.what,
-            advice: held.advice,
-        }),
+        held_back: server.held_back,
         policy_digest: Some(access_control.policy_digest).filter(|digest| !digest.is_empty()),
         accepts_passwords: access_control.accepts_passwords,
     });
 
-    let gossip = server.gossip.map(gossip_json);
+    let gossip = server.gossip.as_ref().map(GossipJson::of);
     let level = |level: u32| Some(level).filter(|level| *level > 0);
     ServerJson {
         id: server.id,

@@ -87,19 +87,10 @@ struct TopicDescriptionOut {
     topic: TopicOut,
     record_bytes_max: u64,
     batch_bytes_max: u64,
-    configs: Vec<ConfigOut>,
+    configs: Vec<TopicConfig>,
     allowed: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     producer: Vec<ProducerPositionOut>,
-}
-
-#[derive(Serialize)]
-struct ConfigOut {
-    name: String,
-    value: String,
-    has_effect: bool,
-    is_inherited: bool,
-    note: String,
 }
 
 #[derive(Serialize)]
@@ -119,8 +110,7 @@ pub async fn list(service: &Service, query: &Query) -> Result<Response, HttpErro
 pub async fn defaults(service: &Service) -> Result<Response, HttpError> {
     let defaults = get_topic_defaults(service, GetTopicDefaultsRequest {}).await?;
     let Retention { bytes_max, age_ms_max } = defaults.retention.unwrap_or_default();
-    let configs = Vec::from_iter(defaults.configs.into_iter().map(config_json));
-    Ok(response::json(&json!({ "bytes_max": bytes_max, "age_ms_max": age_ms_max, "configs": configs })))
+    Ok(response::json(&json!({ "bytes_max": bytes_max, "age_ms_max": age_ms_max, "configs": defaults.configs })))
 }
 
 /// Without a body, the topic gets the default settings.
@@ -147,7 +137,7 @@ pub async fn describe(service: &Service, topic: String, query: &Query) -> Result
         topic: topic_json(topic),
         record_bytes_max: found.record_bytes_max,
         batch_bytes_max: found.batch_bytes_max,
-        configs: found.configs.into_iter().map(config_json).collect(),
+        configs: found.configs,
         producer: positions.collect(),
     }))
 }
@@ -185,10 +175,6 @@ fn parse_change(body: &[u8]) -> Result<TopicChange, BadBody> {
         cleanup_policy: given.cleanup_policy.0,
         configs: given.configs.into_iter().map(|(name, value)| ConfigChange { name, value }).collect(),
     })
-}
-
-fn config_json(TopicConfig { name, value, has_effect, note, is_inherited }: TopicConfig) -> ConfigOut {
-    ConfigOut { name, value, has_effect, is_inherited, note }
 }
 
 fn topic_json(topic: Topic) -> TopicOut {

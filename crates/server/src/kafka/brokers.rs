@@ -5,6 +5,7 @@ use crate::service::Service;
 use seedlog_api::v1::{Liveness, Server};
 use seedlog_kafka::messages::Broker;
 use seedlog_raft::{Member, broker_id};
+use seedlog_runtime::host_port::HostPort;
 use seedlog_state::FeatureLevel;
 
 /// The brokers that a response presents to one caller.
@@ -102,9 +103,8 @@ pub fn is_coordinator(service: &Service) -> bool {
 }
 
 fn broker_at(id: i32, address: &str) -> Option<Broker> {
-    let (host, port) = address.rsplit_once(':')?;
-    let host = host.trim_matches(['[', ']']).to_owned();
-    Some(Broker { id, host, port: port.parse().ok()?, rack: None })
+    let HostPort { host, port } = address.parse().ok()?;
+    Some(Broker { id, host, port: port.into(), rack: None })
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
     let help = "Time from a request's arrival to its response. Excludes tails, scrubs, backups and reads with wait_ms";
     page.durations_by_method("request_duration", help, durations);
 
-    let traffic = service.usage().traffic;
+    let traffic = &service.usage().traffic;
     let (records, bytes) = traffic.produced.now();
     page.counter("produced_records", "Records that clients appended through this node", records);
     page.byte_counter("produced", "Bytes of the records that clients appended through this node", bytes);

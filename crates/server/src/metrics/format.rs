@@ -32,7 +32,8 @@ impl MetricsPage {
 }
 
 impl Format {
-    /// OpenMetrics, unless the client prefers plain text.
+    /// OpenMetrics, unless the client prefers plain text. Unlike a general negotiation, this ignores the parameters of
+    /// a media type, because each version of Prometheus sends others.
     pub fn preferred(headers: &HeaderMap) -> Format {
         let accept = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
         let ranges = accept.flat_map(|value| value.split(','));

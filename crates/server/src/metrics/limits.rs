@@ -26,7 +26,7 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
     page.gauges("limit_max", help, ["limit"], per_limit(|it| it.max));
     add_owners(page, service);
 
-    let ThrottleCounters { writes, reads } = service.usage().throttle_counters;
+    let ThrottleCounters { writes, reads } = &service.usage().throttle_counters;
     let rows = [("produce", writes), ("consume", reads)].map(|(name, count)| ([name.to_owned()], count.load(Relaxed)));
     let help = "Requests that a quota has delayed. The direction is `produce` or `consume`";
     page.counters("throttled_requests", help, ["direction"], rows);

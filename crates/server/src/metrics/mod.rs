@@ -12,7 +12,7 @@ mod calls;
 mod compaction;
 mod connections;
 mod disk;
-mod format;
+pub(crate) mod format;
 mod groups;
 mod limits;
 mod page;

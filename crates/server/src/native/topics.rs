@@ -2,8 +2,8 @@
 
 use crate::batches::by_time::timestamp_ms_max;
 use crate::limits::LIST_PAGE_BYTES;
+use crate::service::AuthorizedTopic;
 use crate::service::Service;
-use crate::service::{AuthorizedTopic, TargetPartition};
 use crate::topics::configs::check_config;
 use crate::topics::configs::describe_configs;
 use crate::topics::configs::key_named;

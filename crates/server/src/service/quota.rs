@@ -62,7 +62,7 @@ impl Service {
             user: applied.is_by_user.then_some(user),
             client_id: applied.is_by_client_id.then(|| client_id.to_owned()),
         };
-        Some(ClientQuota { buckets: self.usage().quota_buckets, key, bytes_per_s: applied.bytes_per_s })
+        Some(ClientQuota { buckets: &self.usage().quota_buckets, key, bytes_per_s: applied.bytes_per_s })
     }
 
     /// Counts `bytes` against the caller's quota, if it has one, and returns how long the caller must wait now.
@@ -114,7 +114,7 @@ impl Service {
 
 /// Exchanges the usage of quotas with the other nodes, until this one stops. The announcements also carry the racks.
 pub(crate) async fn exchange_usage(service: Service) {
-    let buckets = Arc::clone(service.usage().quota_buckets);
+    let buckets = Arc::clone(&service.usage().quota_buckets);
     service.monitor().set_usage_sink(Box::new(move |usage| buckets.add_usage(usage, clock::now())));
     loop {
         let announced = service.monitor().announce(service.usage().quota_buckets.take_usage());

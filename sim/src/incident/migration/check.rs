@@ -5,7 +5,7 @@ use super::broker::GROUP;
 use super::kafka::{Kafka, ORDERS, RETENTION_MS, TABLE};
 use super::log::KafkaRecord;
 use crate::incident::{ScriptResult, expect_eq};
-use seedlog_client::{Cluster, Fetch, Record, Start};
+use seedlog_client::{Cluster, Fetch, PartitionClient, Record, Start};
 use seedlog_runtime::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -58,7 +58,7 @@ fn kafka_record(record: Record) -> KafkaRecord {
     }
 }
 
-pub async fn read(partition: &Cluster, mut offsets: Range<u64>) -> ScriptResult<Vec<Record>> {
+pub async fn read(partition: &PartitionClient, mut offsets: Range<u64>) -> ScriptResult<Vec<Record>> {
     let mut records = Vec::new();
     while !offsets.is_empty() {
         let fetch =

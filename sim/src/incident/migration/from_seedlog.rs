@@ -17,8 +17,8 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_api::v1::{PartitionOffset, Retention};
 use seedlog_auth::{Acl, PREFIX_MODEL};
-use seedlog_client::mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorOptions};
-use seedlog_client::{Cluster, Record, TopicChange};
+use seedlog_client::{Cluster, Record, TopicChange, TopicClient};
+use seedlog_mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorOptions};
 use seedlog_runtime::rpc::Identity;
 use seedlog_runtime::{clock, sim};
 use std::collections::BTreeMap;
@@ -167,7 +167,7 @@ impl Move {
         clock::sleep(Duration::from_millis(self.rng.random_range(range_ms))).await;
     }
 
-    fn source_topic(&self, name: &str) -> Cluster {
+    fn source_topic(&self, name: &str) -> TopicClient {
         connect(&self.clusters.source).topic(name)
     }
 
@@ -202,7 +202,7 @@ impl Move {
     async fn change_after_the_copy(&mut self) -> ScriptResult {
         self.source_topic(TABLE).set_topic(change_of(&COMPACTED)).await?;
         self.write(TABLE).await?;
-        self.source_topic(ORDERS).trim(self.rng.random_range(0..5)).await?;
+        self.source_topic(ORDERS).only_partition().trim(self.rng.random_range(0..5)).await?;
 
         self.has_deleted_a_group = self.rng.random_bool(0.3);
         if self.has_deleted_a_group {
@@ -310,7 +310,7 @@ impl ConsumerView {
         for name in TOPICS {
             let topic = cluster.topic(name).info().await?;
             let offsets = topic.partitions[0].first_offset..topic.partitions[0].next_offset;
-            let mut records = super::check::read(&cluster.topic(name), offsets.clone()).await?;
+            let mut records = super::check::read(&cluster.topic(name).only_partition(), offsets.clone()).await?;
             // Only the log that stores a record knows these.
             records.iter_mut().for_each(|record| (record.term, record.append_time_ms) = (0, 0));
             if topic.is_compacted() {

@@ -5,7 +5,7 @@ use crate::incident::{ScriptResult, connect, expect_eq};
 use crate::plan::Plan;
 use crate::world::World;
 use seedlog_api::v1::Topic;
-use seedlog_client::mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorEvent};
+use seedlog_mirror::{Cutover, CutoverObstacle, Mirror, MirrorError, MirrorEvent};
 use seedlog_runtime::{Mutex, clock};
 use std::sync::Arc;
 use std::time::Duration;

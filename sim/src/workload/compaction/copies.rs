@@ -1,8 +1,8 @@
 //! The compacted topic in a restored backup, and in the destination of a mirror.
 
 use super::*;
-use seedlog_client::mirror::{Mirror, MirrorEvent};
 use seedlog_log::{ReadError, Reader, StoredValue};
+use seedlog_mirror::{Mirror, MirrorEvent};
 use seedlog_state::topics::{PartitionState, Topics};
 use tokio::sync::Notify;
 

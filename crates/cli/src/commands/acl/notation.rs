@@ -1,7 +1,7 @@
 //! Parses and formats principals, operations and resources as they appear in the arguments and the output of `seedlog
 //! acl`.
 
-use crate::table::table;
+use crate::output::table::table;
 use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
 use serde_json::{Value, json};
 

@@ -5,12 +5,13 @@ use super::error::SettingError;
 use super::layers::Setting;
 use super::settings::{Settings, machine_name, names};
 use super::source::SettingSource;
-use crate::host_port::HostPort;
-use crate::size::Size;
-use crate::tls_mark;
+use crate::args::resolve;
+use crate::args::size::Size;
+use crate::node::tls_mark;
 use seedlog_agent::{ClientAddrs, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::file_bytes_max;
+use seedlog_runtime::host_port::HostPort;
 use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -213,7 +214,7 @@ impl Settings {
             None if listen_at.ip().is_unspecified() => {
                 let host = machine_name();
                 let is_alone = config.join.is_empty() && config.bootstrap_expect.is_empty();
-                let is_known = at(&host, bind.port).resolve().await.is_ok();
+                let is_known = resolve(&at(&host, bind.port)).await.is_ok();
                 (if is_alone && !is_known { Ipv4Addr::LOCALHOST.to_string() } else { host }, from)
             }
             None => return Ok(()),
@@ -275,7 +276,7 @@ async fn resolve_setting(
 ) -> Result<SocketAddr, SettingError> {
     let no_address = |why| SettingError::NoAddress { name, given: addr.to_string(), from: from.clone(), why };
     // A slow resolver may still respond, so the lookup has no time limit.
-    let mut lookup = std::pin::pin!(addr.resolve());
+    let mut lookup = std::pin::pin!(resolve(addr));
     loop {
         match clock::timeout(LOOKUP_WARNING_INTERVAL, &mut lookup).await {
             Ok(found) => return found.map_err(no_address),

@@ -20,11 +20,11 @@ mod value;
 
 use crate::commands::doctor::node::{LocalChecks, ProcessDiagnostics};
 use crate::failure::{Exit, Failure};
-use crate::foreground_node::{self, NotReadyPolicy};
 use crate::logs::{Logs, print_message};
+use crate::node::foreground::{self, NotReadyPolicy};
 use crate::output::{self, Output};
-use crate::runtime;
-use crate::signals::Signals;
+use crate::process::runtime;
+use crate::process::signals::Signals;
 use clap::ArgMatches;
 pub use config::ListenAddrs;
 use error::SettingError;
@@ -79,7 +79,7 @@ pub async fn serve(settings: Settings, dev: DevOptions, logs: Logs, format: Outp
     let leaves = settings.leave_on_terminate.value;
     let mut config = seedlog_runtime::select! {
         config = resolved_config(&settings) => config?,
-        () = signals.next() => return foreground_node::exit_during_startup(leaves),
+        () = signals.next() => return foreground::exit_during_startup(leaves),
     };
     config.passwords.is_enabled |= dev.logins_without_tls;
 
@@ -102,15 +102,15 @@ pub async fn serve(settings: Settings, dev: DevOptions, logs: Logs, format: Outp
     let data_dir = config.data_dir.clone();
     let node_name = config.node_name.clone();
     let print_ready = async |agent: &Agent| print_ready(agent, &data_dir, &node_name, format);
-    let started = foreground_node::start(config, &mut signals).await.map_err(|error| match &error {
+    let started = foreground::start(config, &mut signals).await.map_err(|error| match &error {
         StartError::Listen { what, .. } => Failure::new(format!("{error} ({})", settings.listener_sources(what))),
         StartError::NameTaken { .. } | StartError::Backup { .. } => Failure::usage(error),
         _ => error.into(),
     });
-    let Some(agent) = started? else { return foreground_node::exit_during_startup(leaves) };
+    let Some(agent) = started? else { return foreground::exit_during_startup(leaves) };
 
     diagnostics.watch_files();
-    let serving = foreground_node::run(&agent, signals, NotReadyPolicy::WarnEvery(WARNING_INTERVAL), print_ready);
+    let serving = foreground::run(&agent, signals, NotReadyPolicy::WarnEvery(WARNING_INTERVAL), print_ready);
     telemetry.export_during(&agent, serving).await
 }
 

@@ -3,7 +3,7 @@
 use super::error::SettingError;
 use super::layers::Setting;
 use super::settings::Settings;
-use crate::password;
+use crate::args::password;
 use seedlog_runtime::{text, tls};
 use seedlog_schemas::{BadRegistrySettings, HttpRegistry, RegistrySettings, SchemaRegistry};
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! The types of settings. Each type is read from text (a flag or the environment) or from a value in a configuration
 //! file.
 
-use crate::host_port::HostPort;
-use crate::moment::Age;
-use crate::size::Size;
+use crate::args::moment::Age;
+use crate::args::size::Size;
 use seedlog_agent::ClientAddrs;
+use seedlog_runtime::host_port::HostPort;
 use seedlog_trace::{Endpoint, Ratio};
 use serde_json::{Value as Json, json};
 use std::net::IpAddr;
@@ -109,7 +109,7 @@ macro_rules! values {
 }
 
 values! {
-    PathBuf: Path, "PATH", "a path; it may begin with ~/, but variables are not expanded", crate::local_path::expand, (|it| it.display().to_string());
+    PathBuf: Path, "PATH", "a path; it may begin with ~/, but variables are not expanded", crate::args::local_path::expand, (|it| it.display().to_string());
     String: Text, "NAME", "text", parse_text, Self::to_string;
     bool: Switch, "true|false", "true or false", parse_switch, Self::to_string;
     u16: Number, "PORT", "a port, 0 to 65535", parse_text, Self::to_string;

@@ -1,16 +1,16 @@
 //! `seedlog backup create`, with `verify` and `restore` in submodules. The crate `seedlog_backup` does the copying;
 //! these commands check the arguments and print the results.
 
-pub mod report;
 pub mod restore;
 pub mod verify;
 
+use crate::args::local_path;
+use crate::args::moment::Age;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::local_path;
-use crate::moment::Age;
+use crate::node::permissions;
+use crate::node::report;
 use crate::output::{self, Output};
-use crate::permissions;
 use clap::Args;
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -108,7 +108,7 @@ async fn create(
     format: Output,
 ) -> Result<CreatedBackup, Failure> {
     let RespondingNode { addr, client, .. } = node;
-    let bar = crate::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
+    let bar = crate::output::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, client, |done, all| {
         bar.set_length(all);
         bar.set_position(done);

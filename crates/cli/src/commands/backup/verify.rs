@@ -1,10 +1,10 @@
 //! `seedlog backup verify`: checks a backup for damage, and lists the offsets that it contains for each partition.
 
-use super::report::range_json;
+use crate::args::moment;
 use crate::failure::{Exit, Failure};
-use crate::moment;
+use crate::node::report::range_json;
+use crate::output::table::table;
 use crate::output::{self, Output};
-use crate::table::table;
 use clap::Args;
 use seedlog_backup::{VerifiedBackup, VerifiedTopic, verify};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! The flags of `seedlog bench`, and which of them can be combined.
 
-use crate::commands::topic::parse_name;
-use crate::credentials::Credentials;
+use crate::args::parse_topic_name;
+use crate::connect::credentials::Credentials;
 use crate::failure::Failure;
 use clap::{Args, ValueEnum};
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
@@ -62,7 +62,7 @@ pub struct BenchArgs {
     pub data_dir: Option<PathBuf>,
 
     /// Topic to use; created if it does not exist [default: a temporary topic]
-    #[arg(short, long, value_name = "NAME", value_parser = parse_name)]
+    #[arg(short, long, value_name = "NAME", value_parser = parse_topic_name)]
     pub topic: Option<String>,
 
     /// Skip the confirmation prompt

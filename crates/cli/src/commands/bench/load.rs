@@ -5,16 +5,16 @@ use crate::commands::bench::budget::CallBudget;
 use crate::commands::bench::figures::CallRecorder;
 use bytes::Bytes;
 use futures_util::future::join_all;
-use seedlog_client::{Client, Cluster, Error, Partition, ProducerOptions, Record, Start};
+use seedlog_client::{Client, Error, Partition, ProducerOptions, Record, Start, TopicClient};
 use seedlog_runtime::{clock, spawn};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc};
 
-/// The clients for the benchmark's topic. The modes `callers` and `producer` use `cluster`; the others use `node`.
+/// The clients for the benchmark's topic. The modes `callers` and `producer` use `topic`; the others use `node`.
 #[derive(Clone)]
 pub struct BenchClients {
     pub node: Client,
-    pub cluster: Cluster,
+    pub topic: TopicClient,
     /// The partitions of the clients' topic. A consume needs at least one record in one of them.
     pub partitions: Arc<[Partition]>,
 }
@@ -25,7 +25,7 @@ pub async fn generate_load(
     workload: Workload,
     budget: &Arc<CallBudget>,
 ) -> Result<CallRecorder, Error> {
-    let BenchClients { node: client, cluster, partitions } = clients;
+    let BenchClients { node: client, topic, partitions } = clients;
     let record = Record { value: sample_value(workload.size_bytes), ..Record::default() };
     match workload.mode {
         Mode::Callers | Mode::Unary => {
@@ -34,7 +34,7 @@ pub async fn generate_load(
             })
             .await
         }
-        Mode::Producer => run_producer(cluster, workload, record, budget.clone()).await,
+        Mode::Producer => run_producer(topic, workload, record, budget.clone()).await,
         Mode::Stream | Mode::Batch => {
             run_produce_stream(client, partitions.len() as u32, workload, record, budget.clone()).await
         }
@@ -88,7 +88,7 @@ async fn run_caller(
         let started_at = clock::now();
         match mode {
             Mode::Unary => _ = clients.node.produce(vec![record.clone()]).await?,
-            _ => _ = clients.cluster.produce(record.clone()).await?,
+            _ => _ = clients.topic.produce(record.clone()).await?,
         }
         recorder.record_call(started_at.elapsed(), 1, record.value.len() as u64);
         budget.add_records_done(1);
@@ -98,12 +98,12 @@ async fn run_caller(
 
 /// Sends records through the client library's producer, with up to `in_flight` of them unacknowledged.
 async fn run_producer(
-    cluster: &Cluster,
+    topic: &TopicClient,
     workload: Workload,
     record: Record,
     budget: Arc<CallBudget>,
 ) -> Result<CallRecorder, Error> {
-    let producer = cluster.producer(ProducerOptions { buffer_bytes_max: usize::MAX, ..ProducerOptions::default() });
+    let producer = topic.producer(ProducerOptions { buffer_bytes_max: usize::MAX, ..ProducerOptions::default() });
     let window = Arc::new(Semaphore::new(workload.in_flight as usize));
     let (call_queue, mut in_flight) = mpsc::unbounded_channel();
     let sending = spawn({

@@ -11,7 +11,7 @@ mod topic;
 
 use crate::failure::{self, Exit, Failure};
 use crate::output::{self, Output};
-use crate::signals::Signals;
+use crate::process::signals::Signals;
 use args::{BenchArgs, Mode, Workload};
 use budget::{CallBudget, PhaseLength};
 use figures::{CallRecorder, CallStatistics};
@@ -113,7 +113,7 @@ async fn measure(
 
     let clients = BenchClients {
         node: node.topic(&topic.name).topic_id(topic.id),
-        cluster: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
+        topic: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
     let mut runner = PhaseRunner { clients, addr, workload, signals, rate: None };
@@ -251,7 +251,7 @@ fn progress_bar(what: &'static str, until: PhaseLength) -> ProgressBar {
         PhaseLength::Elapsed(duration) => duration.as_millis() as u64,
         PhaseLength::Records(records) => records,
     };
-    crate::progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
+    crate::output::progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
 }
 
 fn update_progress(bar: &ProgressBar, until: PhaseLength, budget: &CallBudget) {

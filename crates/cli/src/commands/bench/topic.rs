@@ -3,8 +3,8 @@
 use super::args::{BenchArgs, Mode};
 use crate::failure::Failure;
 use crate::logs::print_message;
-use crate::question::confirm_action;
-use crate::signals::Signals;
+use crate::output::question::confirm_action;
+use crate::process::signals::Signals;
 use rand::RngExt as _;
 use seedlog_client::{ApiError, Client, Error, Topic, TopicChange};
 

@@ -2,8 +2,8 @@
 
 use super::files::{self, NewFile};
 use super::names::{CommonName, Host, SpiffeId};
+use crate::args::moment::{Age, format_timestamp};
 use crate::failure::Failure;
-use crate::moment::{Age, format_timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,

@@ -78,7 +78,7 @@ pub fn path_exists(path: &Path) -> bool {
 }
 
 pub fn create_dir(dir: &Path) -> Result<(), Failure> {
-    crate::local_path::absolute(dir, "a local directory")?;
+    crate::args::local_path::absolute(dir, "a local directory")?;
     let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !path_exists(dir)).collect();
     let created = std::fs::create_dir_all(dir).and_then(|()| missing.into_iter().try_for_each(sync_parent_dir));
     created.map_err(|error| io_failure("create the directory", dir, &error))

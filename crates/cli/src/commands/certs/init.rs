@@ -4,8 +4,8 @@
 use super::authority::{CertificateAuthority, ExistingCertificate, Subject};
 use super::files::{self, NewFile};
 use super::names::{CommonName, Host};
+use crate::args::moment::Age;
 use crate::failure::Failure;
-use crate::moment::Age;
 use clap::Args;
 use rand::RngExt as _;
 use seedlog_agent::GossipKeys;

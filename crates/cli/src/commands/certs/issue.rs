@@ -5,8 +5,8 @@ use super::authority::{CA_FILE_STEM, CertificateAuthority, ExistingCertificate, 
 use super::files;
 use super::init::{DEFAULT_VALIDITY_MS, NODE_COMMON_NAME};
 use super::names::{CommonName, Host, SpiffeId};
+use crate::args::moment::Age;
 use crate::failure::{Exit, Failure};
-use crate::moment::Age;
 use crate::output::{self, Output};
 use clap::Args;
 use serde_json::json;

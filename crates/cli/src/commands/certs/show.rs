@@ -1,8 +1,8 @@
 //! `seedlog certs show FILE..`: prints the subject, issuer, expiry date and names of the certificates in PEM files.
 
 use super::files;
+use crate::args::moment::format_timestamp;
 use crate::failure::{Exit, Failure};
-use crate::moment::format_timestamp;
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_auth::Identity;

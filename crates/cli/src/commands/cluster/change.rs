@@ -4,8 +4,8 @@
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
+use crate::output::question::confirm_action;
 use crate::output::{self, Output};
-use crate::question::confirm_action;
 use clap::Args;
 use seedlog_client::{GetServersResponse, Liveness, Role, Server};
 use serde_json::{Value, json};

@@ -3,8 +3,8 @@
 use crate::commands::status;
 use crate::connect::Connection;
 use crate::failure::Exit;
+use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};
-use crate::table::{or_dash, table};
 use seedlog_api::health::{NodeRole, NodeStatus};
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ Examples:
   seedlog cluster nodes --output json | jq -r '.[] | select(.is_leader).rpc_addr'";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
-    let mut members = status::members(&connection).await?;
+    let mut members = crate::connect::survey::members(&connection).await?;
     members.retain(NodeStatus::is_member);
     if !members.iter().any(NodeStatus::is_ready) {
         eprintln!("seedlog: no reachable node is ready, so this list may be out of date; see `seedlog status`");

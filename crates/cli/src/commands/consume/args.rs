@@ -1,13 +1,13 @@
 //! The flags of `seedlog consume`.
 
 use super::format::FormatString;
-use super::start::StartPosition;
 use super::until::EndPosition;
-use crate::commands::topic::parse_name;
+use crate::args::StartPosition;
+use crate::args::moment::Age;
+use crate::args::parse_topic_name;
+use crate::args::size::Size;
 use crate::connect::ClusterConnection;
-use crate::moment::Age;
-use crate::own_trace::OwnTrace;
-use crate::size::Size;
+use crate::process::own_trace::OwnTrace;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use seedlog_client::{DEFAULT_TOPIC, Strategy};
@@ -72,11 +72,11 @@ Examples:
   seedlog consume --from 2026-11-24T10:00:00Z --json | jq -r .value_text")]
 pub struct ConsumeArgs {
     /// The same as --topic
-    #[arg(value_name = "TOPIC", value_parser = parse_name, conflicts_with = "topic")]
+    #[arg(value_name = "TOPIC", value_parser = parse_topic_name, conflicts_with = "topic")]
     pub positional_topic: Option<String>,
 
     /// Topic to consume from
-    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = parse_name)]
+    #[arg(long, short, default_value = DEFAULT_TOPIC, value_name = "NAME", value_parser = parse_topic_name)]
     pub topic: String,
 
     /// Read only this partition [default: all]
@@ -84,7 +84,7 @@ pub struct ConsumeArgs {
     pub partition: Option<u32>,
 
     /// Read as a member of this consumer group, see below
-    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = crate::commands::group::parse_name)]
+    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = crate::args::parse_group_name)]
     #[arg(conflicts_with = "partition")]
     pub group: Option<String>,
 

@@ -7,7 +7,7 @@ use super::args::ConsumeArgs;
 use crate::connect::DEFAULT_TIMEOUT;
 use crate::failure::Failure;
 use bytes::Bytes;
-use seedlog_client::{Cluster, DecodedData, DecodedRecord, Record, SearchRange, SearchRequest};
+use seedlog_client::{DecodedData, DecodedRecord, Record, SearchRange, SearchRequest, TopicClient};
 use seedlog_runtime::clock;
 use seedlog_schemas::schema_id;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 type PendingRecords<'a> = BTreeMap<(u32, u64), &'a mut Record>;
 
 pub struct RecordDecoder {
-    topic: Cluster,
+    topic: TopicClient,
     /// Names the cluster in error messages.
     addr: String,
     timeout: Duration,
@@ -35,7 +35,7 @@ pub fn names_schema(record: &Record) -> bool {
 }
 
 impl RecordDecoder {
-    pub fn new(topic: Cluster, args: &ConsumeArgs) -> RecordDecoder {
+    pub fn new(topic: TopicClient, args: &ConsumeArgs) -> RecordDecoder {
         let timeout = args.cluster.timeout.map_or(DEFAULT_TIMEOUT, |age| Duration::from_millis(age.0));
         RecordDecoder { topic, addr: args.cluster.servers.format_addrs(), timeout, warned: BTreeSet::new() }
     }

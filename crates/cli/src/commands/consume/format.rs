@@ -1,6 +1,6 @@
 //! Parses the format string of `seedlog consume --format`, and prints records with it. The `%` tokens are kcat's.
 
-use crate::escapes::escaped;
+use crate::args::escapes::escaped;
 use seedlog_client::Record;
 use std::io::{self, Write};
 use std::str::FromStr;

@@ -7,11 +7,11 @@ use super::args::ConsumeArgs;
 use super::decode::RecordDecoder;
 use super::quota::PrintQuota;
 use super::show::RecordLayout;
-use super::start::StartPosition;
+use crate::args::StartPosition;
+use crate::args::moment::Age;
 use crate::failure::{Failure, INTERRUPTED};
-use crate::moment::Age;
-use crate::signals::Signals;
-use seedlog_client::{ApiError, Cluster, Consumer, ConsumerOptions, Error, Record, Start, TailError};
+use crate::process::signals::Signals;
+use seedlog_client::{ApiError, Consumer, ConsumerOptions, Error, Record, Start, TailError, TopicClient};
 use seedlog_runtime::{clock, select};
 use std::convert::Infallible;
 use std::io::{self, IsTerminal as _};
@@ -29,7 +29,7 @@ const LAST_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub async fn run(
     args: &ConsumeArgs,
-    topic: &Cluster,
+    topic: &TopicClient,
     group: &str,
     quota: PrintQuota,
     layout: &RecordLayout,

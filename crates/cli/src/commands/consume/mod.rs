@@ -16,7 +16,6 @@ mod search;
 mod sequential;
 mod show;
 mod source;
-mod start;
 mod until;
 
 use crate::connect::{self, RespondingNode};
@@ -27,10 +26,9 @@ use decode::RecordDecoder;
 use futures_util::stream::{self, TryReadyChunksError};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use quota::PrintQuota;
-use seedlog_client::{Cluster, TraceContext};
+use seedlog_client::{TopicClient, TraceContext};
 use show::RecordLayout;
 use source::RecordSource;
-pub use start::StartPosition;
 use std::io::{BufWriter, Write};
 use std::pin::pin;
 use std::process::ExitCode;
@@ -66,18 +64,18 @@ async fn consume(args: &ConsumeArgs, span: Option<TraceContext>, format: Output)
         if args.tombstones && layout != RecordLayout::Json { RecordLayout::WithNull(layout.into()) } else { layout };
 
     if let Some(group) = &args.group {
-        let cluster = connect_to_topic(args, found, span).await?;
-        member::run(args, &cluster, group, quota, &layout).await?;
+        let client = connect_to_topic(args, found, span).await?;
+        member::run(args, &client, group, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
     if args.key.is_some() || args.search.is_some() || args.field_condition.is_some() {
-        let cluster = connect_to_topic(args, found, span).await?;
-        search::run(args, &cluster, quota, &layout).await?;
+        let client = connect_to_topic(args, found, span).await?;
+        search::run(args, &client, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
     if args.decode {
-        let cluster = connect_to_topic(args, found, span).await?;
-        print_decoded(args, cluster, quota, &layout).await?;
+        let client = connect_to_topic(args, found, span).await?;
+        print_decoded(args, client, quota, &layout).await?;
         return Ok(ExitCode::SUCCESS);
     }
 
@@ -94,7 +92,7 @@ async fn connect_to_topic(
     args: &ConsumeArgs,
     found: RespondingNode,
     span: Option<TraceContext>,
-) -> Result<Cluster, Failure> {
+) -> Result<TopicClient, Failure> {
     let (cluster, _) = connect::cluster_of(found, &args.cluster).await?;
     Ok(cluster.in_span(span).topic(&args.topic))
 }
@@ -104,22 +102,22 @@ async fn open_confirmed(
     found: RespondingNode,
     span: Option<TraceContext>,
 ) -> Result<RecordSource, Failure> {
-    let cluster = connect_to_topic(args, found, span).await?;
-    RecordSource::open(&cluster, args).await
+    let client = connect_to_topic(args, found, span).await?;
+    RecordSource::open(&client, args).await
 }
 
 /// Prints the records in groups, because each group takes a request for its decoding.
 async fn print_decoded(
     args: &ConsumeArgs,
-    cluster: Cluster,
+    client: TopicClient,
     mut quota: PrintQuota,
     layout: &RecordLayout,
 ) -> Result<(), Failure> {
-    let source = RecordSource::open(&cluster, args).await?;
+    let source = RecordSource::open(&client, args).await?;
     let records = stream::unfold(source, async |mut source| Some((source.next().await.transpose()?, source)));
     let mut groups = pin!(records.try_ready_chunks(DECODED_RECORDS_MAX));
 
-    let mut decoder = RecordDecoder::new(cluster, args);
+    let mut decoder = RecordDecoder::new(client, args);
     let mut buffer = Vec::new();
     while !quota.is_exhausted()
         && let Some(group) = groups.next().await

@@ -6,13 +6,15 @@ use super::decode::{RecordDecoder, names_schema};
 use super::quota::PrintQuota;
 use super::show::RecordLayout;
 use super::source::partition_starts;
-use super::start::StartPosition;
 use super::until::EndPosition;
+use crate::args::StartPosition;
+use crate::args::moment;
 use crate::failure::{Failure, INTERRUPTED};
+use crate::output::progress;
 use crate::output::{StdoutState, counted};
-use crate::signals::Signals;
-use crate::{moment, printable, progress};
-use seedlog_client::{Bookmarks, Cluster, SearchRange, SearchRequest, SearchResponse};
+use crate::printable;
+use crate::process::signals::Signals;
+use seedlog_client::{Bookmarks, SearchRange, SearchRequest, SearchResponse, TopicClient};
 use seedlog_runtime::{clock, select};
 use seedlog_schemas::FieldCondition;
 use std::collections::BTreeMap;
@@ -23,7 +25,7 @@ const STEP_MATCHES_MAX: u64 = 10_000;
 const PROGRESS_TEMPLATE: &str = "{bar:30} {human_pos}/{human_len} offsets searched, {msg} found";
 
 struct TopicSearch {
-    cluster: Cluster,
+    client: TopicClient,
     addr: String,
     /// The next step. Its ranges are what is left to search.
     request: SearchRequest,
@@ -46,10 +48,15 @@ struct TopicSearch {
 }
 
 /// Searches `topic`. However the search ends, a line on stderr says what it has covered.
-pub async fn run(args: &ConsumeArgs, topic: &Cluster, quota: PrintQuota, layout: &RecordLayout) -> Result<(), Failure> {
+pub async fn run(
+    args: &ConsumeArgs,
+    topic: &TopicClient,
+    quota: PrintQuota,
+    layout: &RecordLayout,
+) -> Result<(), Failure> {
     let mut search = TopicSearch::open(args, topic).await?;
     let may_have_missed = !args.decode && search.newest_record_names_schema().await;
-    let decoder = RecordDecoder::new(search.cluster.clone(), args);
+    let decoder = RecordDecoder::new(search.client.clone(), args);
     let mut signals = Signals::install()?;
     let ended = select! {
         () = signals.next() => Err(Failure::with_exit_code(INTERRUPTED, "interrupted before the end")),
@@ -68,11 +75,11 @@ pub async fn run(args: &ConsumeArgs, topic: &Cluster, quota: PrintQuota, layout:
 }
 
 impl TopicSearch {
-    async fn open(args: &ConsumeArgs, cluster: &Cluster) -> Result<TopicSearch, Failure> {
+    async fn open(args: &ConsumeArgs, client: &TopicClient) -> Result<TopicSearch, Failure> {
         let addr = args.cluster.servers.format_addrs();
-        let cluster = cluster.with_bookmarks(Bookmarks::default());
-        let topic = cluster.info().await.map_err(|error| Failure::call(&addr, error))?;
-        let cluster = cluster.topic_id(topic.id);
+        let client = client.with_bookmarks(Bookmarks::default());
+        let topic = client.info().await.map_err(|error| Failure::call(&addr, error))?;
+        let client = client.topic_id(topic.id);
         args.until.map_or(Ok(()), |until| until.check_is_no_unix_time(&topic))?;
 
         let now_ms = clock::wall_ms();
@@ -94,7 +101,7 @@ impl TopicSearch {
         }
 
         let mut offsets = 0;
-        for chosen in partition_starts(&cluster, &addr, &topic, args.partition, args.from, now_ms).await? {
+        for chosen in partition_starts(&client, &addr, &topic, args.partition, args.from, now_ms).await? {
             let readable = chosen.offsets()?;
             let end = readable.end.min(end_offset.unwrap_or(u64::MAX));
             let first_offset = readable.start.max(chosen.partition.first_offset).min(end);
@@ -109,7 +116,7 @@ impl TopicSearch {
 
         let partitions = request.ranges.len() as u64;
         Ok(TopicSearch {
-            cluster,
+            client,
             addr,
             request,
             partitions,
@@ -129,7 +136,7 @@ impl TopicSearch {
     /// A failure counts as no, because the search itself reports it.
     async fn newest_record_names_schema(&self) -> bool {
         let request = SearchRequest { newest_first: true, max_records: 1, ..SearchRequest::default() };
-        self.cluster.search(request).await.is_ok_and(|step| step.records.iter().any(names_schema))
+        self.client.search(request).await.is_ok_and(|step| step.records.iter().any(names_schema))
     }
 
     async fn print(
@@ -148,7 +155,7 @@ impl TopicSearch {
             bar.get_or_insert_with(new_bar).set_position(self.searched_offsets);
 
             self.request.max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
-            let step = self.cluster.search(self.request.clone()).await;
+            let step = self.client.search(self.request.clone()).await;
             let mut step = step.map_err(|error| Failure::call(&self.addr, error))?;
             self.advance(&mut step)?;
             if step.records.is_empty() {

@@ -5,14 +5,13 @@ use super::args::ConsumeArgs;
 use super::last::start_of_last;
 use super::local::SingleNodeReader;
 use super::sequential::{PartitionTail, SequentialReader};
-use super::start::StartPosition;
 use super::until::EndPosition;
-use crate::commands::topic;
+use crate::args::{StartPosition, numbered_partitions, select_partition};
 use crate::connect;
 use crate::failure::{Failure, address_prefix};
 use seedlog_client::{
-    ApiError, Bookmarks, Client, Cluster, DEFAULT_TOPIC, Error, Fetch, Partition, Record, Start, TailError, Topic,
-    TopicTail,
+    ApiError, Bookmarks, Client, DEFAULT_TOPIC, Error, Fetch, Partition, PartitionClient, Record, Start, TailError,
+    Topic, TopicClient, TopicTail,
 };
 use seedlog_runtime::{Task, clock};
 use std::collections::{BTreeMap, VecDeque};
@@ -75,26 +74,26 @@ impl RecordSource {
     ///
     /// # Errors
     /// If the topic or the partition does not exist, or without `--follow` if a partition ends before `--from`.
-    pub async fn open(cluster: &Cluster, args: &ConsumeArgs) -> Result<RecordSource, Failure> {
+    pub async fn open(client: &TopicClient, args: &ConsumeArgs) -> Result<RecordSource, Failure> {
         let &ConsumeArgs { topic: ref name, partition, from, follow, .. } = args;
         let addr = &args.cluster.servers.format_addrs();
         let failed = |error| Failure::call(addr, error);
-        let cluster = cluster.with_bookmarks(Bookmarks::default());
+        let client = client.with_bookmarks(Bookmarks::default());
         // Only the topic `default` never gets more partitions.
         let may_have_several_partitions = name != DEFAULT_TOPIC;
 
-        let topic = find_topic(&cluster, name, from, follow).await.map_err(failed)?;
-        let cluster = cluster.topic_id(topic.id);
+        let topic = find_topic(&client, name, from, follow).await.map_err(failed)?;
+        let client = client.topic_id(topic.id);
 
         let now_ms = clock::wall_ms();
-        let starts = partition_starts(&cluster, addr, &topic, partition, from, now_ms).await?;
+        let starts = partition_starts(&client, addr, &topic, partition, from, now_ms).await?;
 
         let reader = if !follow {
-            read_to_ends(&cluster, addr, &starts).await?
+            read_to_ends(&client, addr, &starts).await?
         } else if partition.is_none() && may_have_several_partitions {
-            follow_topic(&cluster, &starts, default_start(from, now_ms)).await.map_err(failed)?
+            follow_topic(&client, &starts, default_start(from, now_ms)).await.map_err(failed)?
         } else {
-            follow_partition(&cluster, &starts[0])
+            follow_partition(&client, &starts[0])
         };
 
         let resume_offsets = match from {
@@ -103,7 +102,7 @@ impl RecordSource {
         };
         let warning = match from {
             StartPosition::Offset(asked @ 1..) if follow => {
-                Some(Task::spawn(warn_if_past_the_end(cluster, partition, asked)))
+                Some(Task::spawn(warn_if_past_the_end(client, partition, asked)))
             }
             _ => None,
         };
@@ -225,7 +224,7 @@ impl RecordSource {
 }
 
 /// Asks the leader for the topic, unless the command needs nothing from the response.
-async fn find_topic(cluster: &Cluster, name: &str, from: StartPosition, follow: bool) -> Result<Topic, Error> {
+async fn find_topic(client: &TopicClient, name: &str, from: StartPosition, follow: bool) -> Result<Topic, Error> {
     let needs_offsets = !follow || !matches!(from, StartPosition::Earliest | StartPosition::Offset(_));
     if name == DEFAULT_TOPIC && !needs_offsets {
         // The id and the partitions of `default` never change, so this tail also works without a leader.
@@ -233,12 +232,12 @@ async fn find_topic(cluster: &Cluster, name: &str, from: StartPosition, follow: 
     }
 
     let _warning = connect::warn_if_slow(format!("waiting for a leader to confirm the topic {name:?}"));
-    cluster.info().await
+    client.info().await
 }
 
 /// Translates `--from` for the given partition of `topic`, or else for all.
 pub async fn partition_starts<'a>(
-    cluster: &Cluster,
+    client: &TopicClient,
     addr: &str,
     topic: &'a Topic,
     partition: Option<u32>,
@@ -249,7 +248,7 @@ pub async fn partition_starts<'a>(
     for (number, partition) in chosen_partitions(topic, partition)? {
         let start = match from {
             StartPosition::Last(count) if topic.may_have_gaps() => {
-                let read = async |fetch| cluster.partition(number).fetch_page(fetch).await;
+                let read = async |fetch| client.partition(number).fetch_page(fetch).await;
                 start_of_last(partition, count, read).await.map_err(|error| Failure::call(addr, error))?
             }
             _ => start_in(partition, from, now_ms),
@@ -260,10 +259,10 @@ pub async fn partition_starts<'a>(
 }
 
 /// Reads the partitions one after another, each up to its current end.
-async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_>]) -> Result<TopicReader, Failure> {
+async fn read_to_ends(client: &TopicClient, addr: &str, starts: &[PartitionStart<'_>]) -> Result<TopicReader, Failure> {
     let mut parts = VecDeque::new();
     for chosen @ &PartitionStart { number, start, .. } in starts {
-        let reader = cluster.partition(number);
+        let reader = client.partition(number);
         let Range { start: mut offset, end } = chosen.offsets()?;
         if let Start::Time(ms) = start {
             let first = first_offset_since(&reader, ms).await.map_err(|error| Failure::call(addr, error))?;
@@ -277,13 +276,17 @@ async fn read_to_ends(cluster: &Cluster, addr: &str, starts: &[PartitionStart<'_
 }
 
 /// Follows all partitions. Those without a known offset, such as future ones, start at `default`.
-async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default: Start) -> Result<TopicReader, Error> {
-    let mut tail = cluster.topic_tail(default);
+async fn follow_topic(
+    client: &TopicClient,
+    starts: &[PartitionStart<'_>],
+    default: Start,
+) -> Result<TopicReader, Error> {
+    let mut tail = client.topic_tail(default);
     for &PartitionStart { number, partition, start } in starts {
         let offset = match start {
             // Resolve the time now: the first read may come much later, and only a read by offset detects a trim.
             Start::Time(ms) if ms <= partition.timestamp_ms_max => {
-                first_offset_since(&cluster.partition(number), ms).await?
+                first_offset_since(&client.partition(number), ms).await?
             }
             Start::Offset(offset) => Some(offset),
             _ => None,
@@ -295,8 +298,8 @@ async fn follow_topic(cluster: &Cluster, starts: &[PartitionStart<'_>], default:
     Ok(TopicReader::Concurrent(Box::new(tail)))
 }
 
-fn follow_partition(cluster: &Cluster, only: &PartitionStart<'_>) -> TopicReader {
-    let tail = cluster.partition(only.number).tail(only.start);
+fn follow_partition(client: &TopicClient, only: &PartitionStart<'_>) -> TopicReader {
+    let tail = client.partition(only.number).tail(only.start);
     let part = PartitionTail { number: only.number, tail, end: None, seeks_earliest: only.start == Start::Earliest };
     TopicReader::Sequential(SequentialReader::new(VecDeque::from([part])))
 }
@@ -325,8 +328,8 @@ fn default_start(from: StartPosition, now_ms: u64) -> Start {
 /// The partition that `--partition` names, or else all, with their numbers.
 fn chosen_partitions(topic: &Topic, given: Option<u32>) -> Result<Vec<(u32, &Partition)>, Failure> {
     match given {
-        Some(_) => Ok(vec![topic::select_partition(topic, given)?]),
-        None => Ok(topic::numbered_partitions(topic).collect()),
+        Some(_) => Ok(vec![select_partition(topic, given)?]),
+        None => Ok(numbered_partitions(topic).collect()),
     }
 }
 
@@ -345,10 +348,9 @@ fn start_in(partition: &Partition, from: StartPosition, now_ms: u64) -> Start {
 
 /// Warns if the start offset `asked` is past the end of a selected partition, since records appended before that offset
 /// will be skipped. This runs as a separate task, because it needs a leader and the tail may not.
-async fn warn_if_past_the_end(cluster: Cluster, partition: Option<u32>, asked: u64) {
-    let Ok(topic) = cluster.info().await else { return };
-    let mut chosen =
-        topic::numbered_partitions(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
+async fn warn_if_past_the_end(client: TopicClient, partition: Option<u32>, asked: u64) {
+    let Ok(topic) = client.info().await else { return };
+    let mut chosen = numbered_partitions(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
     if let Some((number, short)) = chosen.find(|(_, partition)| partition.next_offset < asked) {
         tracing::warn!("{}; the command skips the records before it", past_the_end(asked, number, short.next_offset));
     }
@@ -359,9 +361,9 @@ fn past_the_end(asked: u64, partition: u32, end: u64) -> String {
 }
 
 /// The offset of the first record whose timestamp is `since_ms` or later, if there is one.
-async fn first_offset_since(cluster: &Cluster, since_ms: i64) -> Result<Option<u64>, Error> {
+async fn first_offset_since(client: &PartitionClient, since_ms: i64) -> Result<Option<u64>, Error> {
     let fetch = Fetch { start: Start::Time(since_ms), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-    match cluster.fetch(fetch).await {
+    match client.fetch(fetch).await {
         Ok(records) => Ok(records.first().map(|record| record.offset)),
         Err(error) if error.out_of_range().is_some() => Ok(None),
         Err(error) => Err(error),

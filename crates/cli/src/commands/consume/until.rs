@@ -1,8 +1,8 @@
 //! Where `seedlog consume` stops in each partition.
 
-use super::start::StartPosition;
+use crate::args::StartPosition;
+use crate::args::moment;
 use crate::failure::Failure;
-use crate::moment;
 use seedlog_client::Topic;
 use seedlog_runtime::clock;
 use std::str::FromStr;

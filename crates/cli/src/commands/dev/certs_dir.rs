@@ -1,7 +1,7 @@
 //! `seedlog dev --tls`: the certificates of the nodes, and how clients use them.
 
 use crate::commands::certs;
-use crate::credentials::Credentials;
+use crate::connect::credentials::Credentials;
 use crate::failure::Failure;
 use seedlog_client::Dialer;
 use seedlog_client::tls::TlsFiles;

@@ -11,7 +11,7 @@ use super::session::{RunningNode, Session};
 use super::settings::DevSettings;
 use crate::connect;
 use crate::failure::{Exit, Failure};
-use crate::signals::Signals;
+use crate::process::signals::Signals;
 use seedlog_client::{Dialer, Role, Server};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk as _, RealDisk};

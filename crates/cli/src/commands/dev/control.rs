@@ -4,8 +4,7 @@
 use super::chaos::{Chaos, FaultKind};
 use super::proxy::Proxy;
 use crate::failure::{Exit, Failure};
-use crate::host_port::HostPort;
-use crate::http_server;
+use crate::process::http_server;
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, header};
@@ -15,6 +14,7 @@ use axum::routing::{get, post, put};
 use clap::{Args, ValueEnum as _};
 use seedlog_agent::ClientAddrs;
 use seedlog_runtime::clock;
+use seedlog_runtime::host_port::HostPort;
 use serde::Deserialize;
 use std::io;
 use std::process::ExitCode;

@@ -27,12 +27,12 @@ mod settings;
 mod single;
 
 use crate::commands::agent::{self, DevOptions, Settings, environment};
+use crate::connect::profiles::ProfileFile;
 use crate::failure::Exit;
 use crate::logs::Logs;
 use crate::output::Output;
-use crate::profiles::ProfileFile;
-use crate::runtime;
-use crate::signals::Signals;
+use crate::process::runtime;
+use crate::process::signals::Signals;
 pub use args::DevArgs;
 use args::DevCommand;
 use clap::ArgMatches;

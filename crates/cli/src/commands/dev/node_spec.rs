@@ -4,7 +4,7 @@ use super::ports::{self, PORT_STEP, PortPicker};
 use super::settings::DevSettings;
 use crate::commands::agent::SettingSource;
 use crate::failure::Failure;
-use crate::host_port::HostPort;
+use seedlog_runtime::host_port::HostPort;
 use seedlog_runtime::text::shell_word;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

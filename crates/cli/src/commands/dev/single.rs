@@ -5,9 +5,9 @@ use super::settings::DevSettings;
 use crate::commands::agent::print;
 use crate::commands::doctor::node::{LocalChecks, ProcessDiagnostics};
 use crate::failure::Exit;
-use crate::foreground_node::{self, NotReadyPolicy};
 use crate::logs::Logs;
-use crate::signals::Signals;
+use crate::node::foreground::{self, NotReadyPolicy};
+use crate::process::signals::Signals;
 use seedlog_agent::Agent;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub async fn run(dev: &DevSettings<'_>, session: &Session<'_>, mut signals: Sign
     diagnostics.set_creating_fixtures(true);
     config.program = Some(diagnostics.clone());
 
-    let Some(agent) = foreground_node::start(config, &mut signals).await? else { return Ok(ExitCode::SUCCESS) };
+    let Some(agent) = foreground::start(config, &mut signals).await? else { return Ok(ExitCode::SUCCESS) };
     let on_ready = async |agent: &Agent| {
         let nodes = [RunningNode {
             name,
@@ -45,6 +45,6 @@ pub async fn run(dev: &DevSettings<'_>, session: &Session<'_>, mut signals: Sign
         session.open(&nodes)
     };
     diagnostics.watch_files();
-    let serving = foreground_node::run(&agent, signals, NotReadyPolicy::FailAfter(READY_TIMEOUT), on_ready);
+    let serving = foreground::run(&agent, signals, NotReadyPolicy::FailAfter(READY_TIMEOUT), on_ready);
     telemetry.export_during(&agent, serving).await
 }

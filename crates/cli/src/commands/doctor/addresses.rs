@@ -3,13 +3,13 @@
 
 use super::diagnosis::LocatedFinding;
 use crate::connect::{self, RespondingNode};
-use crate::host_port::HostPort;
 use futures_util::future::join_all;
 use seedlog_agent::{broker_id, finding};
 use seedlog_api::health::{NoReport, NodeStatus};
 use seedlog_client::kafka::Connection;
 use seedlog_client::kafka::messages::{Broker, MetadataRequest, MetadataResponse};
 use seedlog_client::{Certainty, Dialer, Server};
+use seedlog_runtime::host_port::HostPort;
 use seedlog_runtime::network::is_loopback;
 use seedlog_runtime::{clock, resolve};
 use std::collections::BTreeMap;

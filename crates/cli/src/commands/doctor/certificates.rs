@@ -4,8 +4,8 @@
 // Only the log's files must be accessed through the runtime's disk. Certificates are read directly.
 #![allow(clippy::disallowed_methods)]
 
+use crate::args::moment::format_timestamp;
 use crate::commands::agent::security::CertificateFiles;
-use crate::moment::format_timestamp;
 use seedlog_agent::finding;
 use seedlog_auth::{Acl, Action, Identity};
 use seedlog_client::{Certainty, Finding};

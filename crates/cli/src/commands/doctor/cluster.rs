@@ -3,9 +3,9 @@
 
 use super::diagnosis::{LocatedFinding, NodeDiagnosis};
 use super::{addresses, certificates, compare};
+use crate::connect::survey;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Failure, USAGE};
-use crate::survey;
 use futures_util::future::{join, join_all};
 use seedlog_agent::finding;
 use seedlog_api::health::{HealthVerdict, NoReport, NodeStatus};

@@ -20,6 +20,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args};
 use cluster::ClusterReport;
 use diagnosis::LocatedFinding;
+use seedlog_api::json::FindingJson;
 use seedlog_client::Finding;
 use serde_json::{Value, json};
 use std::process::ExitCode;
@@ -74,13 +75,9 @@ pub async fn run(args: DoctorArgs, given: &ArgMatches, format: Output) -> Exit {
     Ok(if findings.is_empty() { done } else { ExitCode::from(FINDINGS) })
 }
 
-fn certainty(finding: &Finding) -> String {
-    finding.certainty().as_str_name().trim_start_matches("CERTAINTY_").to_lowercase()
-}
-
 pub fn as_text(findings: &[LocatedFinding]) -> String {
     let one = |LocatedFinding { node, finding }: &LocatedFinding| {
-        let certainty = certainty(finding);
+        let certainty = FindingJson::of(finding).certainty;
         let Finding { reason, what, advice, .. } = finding;
         let node = node.as_ref().map_or_else(String::new, |node| format!("{node}: "));
         format!("{reason} ({certainty})\n  {node}{what}\n  What to do: {advice}\n")
@@ -89,6 +86,7 @@ pub fn as_text(findings: &[LocatedFinding]) -> String {
 }
 
 fn as_json(LocatedFinding { node, finding }: &LocatedFinding) -> Value {
-    let Finding { reason, what, advice, .. } = finding;
-    json!({ "node": node, "reason": reason, "certainty": certainty(finding), "what": what, "advice": advice })
+    let mut json = json!(FindingJson::of(finding));
+    json["node"] = json!(node);
+    json
 }

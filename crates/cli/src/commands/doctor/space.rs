@@ -1,6 +1,6 @@
 //! Reports a disk that is full, that will fill up within a day at the rate of the last hour, or that holds no reserve.
 
-use crate::size::Size;
+use crate::args::size::Size;
 use seedlog_agent::finding;
 use seedlog_client::{Certainty, Finding};
 use seedlog_runtime::disk::{Disk as _, RealDisk, is_reserve_sparse, reserved_bytes};

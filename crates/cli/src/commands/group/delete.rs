@@ -3,8 +3,8 @@
 use super::show;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
+use crate::output::question::confirm_current;
 use crate::output::{self, Output, counted};
-use crate::question::confirm_current;
 use clap::Args;
 
 #[derive(Debug, Args)]
@@ -17,11 +17,11 @@ Examples:
   seedlog group delete workers -t orders --yes")]
 pub struct DeleteArgs {
     /// Consumer group name
-    #[arg(value_parser = super::parse_name)]
+    #[arg(value_parser = crate::args::parse_group_name)]
     name: String,
 
     /// Delete only the offsets of this topic
-    #[arg(long, short, value_name = "NAME", value_parser = crate::commands::topic::parse_name)]
+    #[arg(long, short, value_name = "NAME", value_parser = crate::args::parse_topic_name)]
     topic: Option<String>,
 
     /// Skip the confirmation prompt
@@ -60,5 +60,5 @@ pub async fn run(args: DeleteArgs, format: Output) -> Exit {
 
     let (group, what) = describe().await?;
     client.delete_group(&args.name, args.topic.as_deref()).await.map_err(|error| Failure::change(&addr, error))?;
-    output::change(format, &show::as_json(&group), &format!("deleted {what}\n"))
+    output::change(format, &seedlog_api::json::GroupJson::of(&group), &format!("deleted {what}\n"))
 }

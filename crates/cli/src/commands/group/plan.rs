@@ -1,7 +1,7 @@
 //! The offsets that `seedlog group seek` is about to commit. Both the preview and the request come from this plan.
 
 use crate::output::counted;
-use crate::table::{or_dash, table};
+use crate::output::table::{or_dash, table};
 use seedlog_client::{CommitOffsetsRequest, GroupPartition, PartitionOffset, TopicOffsets};
 use serde_json::{Value, json};
 

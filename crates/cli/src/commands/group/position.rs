@@ -1,7 +1,7 @@
 //! Parses the value of `seedlog group seek --to`, and resolves it to an offset in each partition.
 
-use crate::commands::consume::StartPosition;
-use crate::moment::{self, Moment};
+use crate::args::StartPosition;
+use crate::args::moment::{self, Moment};
 use seedlog_client::{Client, Error, Fetch, GroupPartition, Start};
 use std::str::FromStr;
 use std::time::Duration;

@@ -2,12 +2,14 @@
 
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
+use crate::output::table::{or_dash, table};
 use crate::output::{self, Output, counted};
 use crate::printable;
-use crate::table::{or_dash, table};
 use clap::Args;
+use seedlog_api::json::GroupJson;
+use seedlog_api::rounded_age;
 use seedlog_client::{BlockingTransaction, Group, GroupMember, GroupPartition, GroupTopic};
-use serde_json::{Value, json};
+use serde_json::json;
 
 const STALLED_SHOWN_MAX: usize = 5;
 
@@ -33,7 +35,7 @@ Examples:
   seedlog group describe workers --output json | jq .lag")]
 pub struct DescribeArgs {
     /// Consumer group name
-    #[arg(value_parser = super::parse_name)]
+    #[arg(value_parser = crate::args::parse_group_name)]
     name: String,
 
     #[command(flatten)]
@@ -44,7 +46,7 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
     let RespondingNode { addr, client, .. } = connect::started_node(&connection, None).await?;
     let groups = client.list_groups().await.map_err(|error| Failure::call(&addr, error))?;
     if format == Output::Json {
-        return output::result(format, &json!({ "groups": groups.iter().map(as_json).collect::<Vec<_>>() }), "");
+        return output::result(format, &json!({ "groups": groups.iter().map(GroupJson::of).collect::<Vec<_>>() }), "");
     }
 
     let row = |group: &Group| {
@@ -68,19 +70,14 @@ pub async fn list(connection: Connection, format: Output) -> Exit {
 pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
     let RespondingNode { addr, client, .. } = connect::started_node(&args.connection, None).await?;
     let group = client.describe_group(&args.name).await.map_err(|error| Failure::call(&addr, error))?;
-    output::result(format, &as_json(&group), &as_text(&group))
-}
-
-/// A node of version 0.1 names no protocol, and has only classic groups.
-fn protocol(group: &Group) -> &str {
-    if group.protocol.is_empty() { "classic" } else { &group.protocol }
+    output::result(format, &GroupJson::of(&group), &as_text(&group))
 }
 
 fn as_text(group: &Group) -> String {
     let facts = [
         ("state", format!("{}, {}", state(group), counted(group.members.len() as u64, "member"))),
         ("generation", group.generation.to_string()),
-        ("protocol", text_or_dash(protocol(group))),
+        ("protocol", text_or_dash(&group.protocol)),
         ("strategy", text_or_dash(&group.strategy)),
         ("lag", lag_text(group)),
         ("progress", progress(group)),
@@ -156,15 +153,8 @@ fn progress(group: &Group) -> String {
     group.status().name().replace('_', " ")
 }
 
-/// Each unit is used from two on, as in the web UI.
 fn age_cell(ms: Option<u64>) -> String {
-    let Some(seconds) = ms.map(|ms| ms / 1000) else { return "-".to_owned() };
-    match seconds {
-        0..120 => format!("{seconds}s"),
-        120..7200 => format!("{}m", seconds / 60),
-        7200..172_800 => format!("{}h", seconds / 3600),
-        _ => format!("{}d", seconds / 86_400),
-    }
+    or_dash(ms.map(rounded_age))
 }
 
 fn lag_text(group: &Group) -> String {
@@ -174,43 +164,4 @@ fn lag_text(group: &Group) -> String {
         0 => records,
         count => format!("up to {records}: no committed offset in {}", counted(count as u64, "partition")),
     }
-}
-
-/// The fields have the names of the HTTP API.
-pub fn as_json(group: &Group) -> Value {
-    let member = |member: &GroupMember| {
-        let GroupMember { id, instance_id, client_id, host } = member;
-        json!({ "id": id, "instance_id": instance_id, "client_id": client_id, "host": host })
-    };
-    let partition = |(topic, it): (&GroupTopic, &GroupPartition)| {
-        json!({
-            "topic": topic.name,
-            "partition": it.partition,
-            "offset": it.offset,
-            "first_offset": it.first_offset,
-            "next_offset": it.next_offset,
-            "lag": it.lag,
-            "lag_ms": it.lag_ms,
-            "stalled_ms": it.stalled_ms,
-            "member_id": it.member_id,
-        })
-    };
-    let blocking = |(topic, it): (&GroupTopic, &BlockingTransaction)| {
-        let id = Some(&it.transactional_id).filter(|id| !id.is_empty());
-        json!({ "transactional_id": id, "age_ms": it.age_ms, "topic": topic.name, "partitions": it.partitions })
-    };
-    json!({
-        "name": group.name,
-        "generation": group.generation,
-        "is_rebalancing": group.is_rebalancing,
-        "protocol": protocol(group),
-        "strategy": group.strategy,
-        "lag": group.lag(),
-        "lag_ms": group.lag_ms(),
-        "status": group.status().name(),
-        "uncommitted_partitions": group.uncommitted_partitions(),
-        "members": group.members.iter().map(member).collect::<Vec<_>>(),
-        "partitions": partitions(group).map(partition).collect::<Vec<_>>(),
-        "blocking_transactions": blocking_transactions(group).map(blocking).collect::<Vec<_>>(),
-    })
 }

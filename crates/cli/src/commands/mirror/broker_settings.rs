@@ -1,10 +1,10 @@
 //! Compares the settings of Kafka's brokers with those of the destination, for `seedlog mirror --check`.
 
-use crate::moment::Age;
-use crate::size::Size;
+use crate::args::moment::Age;
+use crate::args::size::Size;
 use seedlog_api::MAX_MESSAGE_BYTES;
 use seedlog_client::{DiagnoseResponse, GetTopicDefaultsResponse};
-use seedlog_migrate::preflight::{BrokerSettings, Report, Severity};
+use seedlog_mirror::kafka::preflight::{BrokerSettings, Report, Severity};
 use std::fmt::Display;
 use std::str::FromStr;
 

@@ -2,16 +2,18 @@
 
 use super::broker_settings::{self, DestinationSettings, MatchingSettings, node_setting};
 use super::hints::{to_failure, with_hint};
+use crate::args::size::Size;
 use crate::commands::acl::commands::{add_user_command, allow_commands, has_allow_command};
 use crate::connect::{self, Connection};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
-use crate::size::Size;
 use indicatif::HumanBytes;
-use seedlog_client::mirror::{Mirror, MirrorOptions};
 use seedlog_client::{Cluster, DiagnoseResponse, Error};
-use seedlog_migrate::KafkaSource;
-use seedlog_migrate::preflight::{self, AclTranslation, Capacity, Finding, Inventory, Report, Severity, WithheldAcl};
+use seedlog_mirror::kafka::KafkaSource;
+use seedlog_mirror::kafka::preflight::{
+    self, AclTranslation, Capacity, Finding, Inventory, Report, Severity, WithheldAcl,
+};
+use seedlog_mirror::{Mirror, MirrorOptions};
 use serde_json::{Value, json};
 
 /// `mirror` and `source` read the same Kafka cluster.

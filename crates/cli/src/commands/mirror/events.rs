@@ -2,7 +2,7 @@
 
 use super::hints::with_hint;
 use crate::output::counted;
-use seedlog_client::mirror::{MirrorError, MirrorEvent, MirrorStatus, PartitionStatus};
+use seedlog_mirror::{MirrorError, MirrorEvent, MirrorStatus, PartitionStatus};
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::BTreeSet;
 use std::time::Duration;

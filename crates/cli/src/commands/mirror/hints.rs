@@ -3,8 +3,8 @@
 use crate::failure::Failure;
 use crate::printable;
 use seedlog_api::DECOMPRESSED_BYTES_MAX;
-use seedlog_client::mirror::{CutoverObstacle, MirrorError, Side};
 use seedlog_client::{ApiError, Error};
+use seedlog_mirror::{CutoverObstacle, MirrorError, Side};
 
 pub fn to_failure(error: MirrorError) -> Failure {
     Failure::new(printable::line(with_hint(&error)))

@@ -1,10 +1,10 @@
 //! Serves the progress of a mirror in Prometheus' text format.
 
 use crate::failure::Failure;
-use crate::http_server;
+use crate::process::http_server;
 use axum::Router;
 use axum::routing::get;
-use seedlog_client::mirror::{Mirror, Progress};
+use seedlog_mirror::{Mirror, Progress};
 use seedlog_runtime::Task;
 use seedlog_runtime::clock::{self, Instant};
 use std::future::{pending, ready};

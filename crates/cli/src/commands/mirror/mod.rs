@@ -11,21 +11,21 @@ mod progress;
 mod source;
 mod status;
 
-use crate::commands::topic::parse_name;
+use crate::args::parse_topic_name;
+use crate::args::size::Size;
+use crate::connect::credentials::Credentials;
+use crate::connect::kafka_broker;
 use crate::connect::{self, ADDR, Connection, DEFAULT_ADDR, server_addr};
-use crate::credentials::Credentials;
 use crate::failure::{Exit, Failure, INTERRUPTED};
-use crate::kafka_broker;
+use crate::output::question::{confirm_action, confirm_current};
 use crate::output::{self, Output, counted};
-use crate::question::{confirm_action, confirm_current};
-use crate::signals::Signals;
-use crate::size::Size;
+use crate::process::signals::Signals;
 use clap::{ArgGroup, Args};
 use events::EventLog;
 use hints::to_failure;
-use seedlog_client::mirror::{Cutover, Mirror, MirrorOptions, MirrorStatus};
 use seedlog_client::{Cluster, ClusterOptions};
-use seedlog_migrate::KafkaSource;
+use seedlog_mirror::kafka::KafkaSource;
+use seedlog_mirror::{Cutover, Mirror, MirrorOptions, MirrorStatus};
 use source::{SourceConnection, SourceFlags};
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ pub struct MirrorArgs {
     pub credentials: Credentials,
 
     /// Comma-separated topics to mirror [default: all, including topics created later]
-    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = parse_name)]
+    #[arg(long = "topic", short, value_name = "NAME,..", value_delimiter = ',', value_parser = parse_topic_name)]
     pub topics: Vec<String>,
 
     /// Comma-separated patterns of topics to leave out

@@ -3,7 +3,7 @@
 use super::status::failures_json;
 use crate::output::counted;
 use indicatif::{HumanBytes, HumanDuration};
-use seedlog_client::mirror::{MirrorError, Progress};
+use seedlog_mirror::{MirrorError, Progress};
 use seedlog_runtime::clock::{self, Instant};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -17,7 +17,7 @@ const AVERAGE_OVER: Duration = Duration::from_secs(60);
 
 /// Shows the progress until the future is dropped.
 pub async fn show<T>(current: impl Fn() -> Progress) -> T {
-    let bar = crate::progress::bar(None, "{spinner} {msg}").with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = crate::output::progress::bar(None, "{spinner} {msg}").with_finish(indicatif::ProgressFinish::AndClear);
     let mut history = History::default();
     let mut logged_at = clock::now();
     loop {

@@ -1,14 +1,14 @@
 //! The flags that say where a mirror's source is, and how to connect to it.
 
+use crate::args::password::LoginFlags;
+use crate::connect::credentials::Credentials;
 use crate::connect::{Connection, server_addr};
-use crate::credentials::Credentials;
 use crate::failure::Failure;
-use crate::host_port::HostPort;
-use crate::password::LoginFlags;
 use clap::{Args, ValueHint};
 use seedlog_client::tls::{ClientFiles, ClientTls, TlsFiles};
 use seedlog_client::{Dialer, Login};
-use seedlog_migrate::KafkaOptions;
+use seedlog_mirror::kafka::KafkaOptions;
+use seedlog_runtime::host_port::HostPort;
 use std::path::PathBuf;
 
 const KAFKA_SCHEME: &str = "kafka://";

@@ -3,7 +3,7 @@
 use super::hints::{to_failure, with_hint};
 use crate::failure::Exit;
 use crate::output::{self, Output, counted};
-use seedlog_client::mirror::{FailedTopics, Mirror, MirrorStatus, PartitionStatus};
+use seedlog_mirror::{FailedTopics, Mirror, MirrorStatus, PartitionStatus};
 use serde_json::{Value, json};
 
 pub async fn run(mirror: &Mirror, format: Output) -> Exit {

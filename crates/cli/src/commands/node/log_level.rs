@@ -1,9 +1,9 @@
 //! `seedlog node log-level`: shows or changes what running nodes write to their logs.
 
+use crate::connect::survey;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
-use crate::survey;
 use clap::Args;
 use futures_util::future::join_all;
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! `seedlog node verify DIR`: checks every entry of a stopped node's data directory and changes nothing.
 
-use crate::commands::backup::report::topics_json;
 use crate::failure::{DAMAGED, Exit, Failure};
+use crate::node::report::topics_json;
+use crate::node::stopped;
 use crate::output::{self, Output};
-use crate::stopped;
 use clap::Args;
 use seedlog_agent::{StoppedNode, check_small_files};
 use seedlog_log::{Comparison, DataDir, Difference, OpenError, VerifyReport};

@@ -1,7 +1,7 @@
 //! Converts an input line of `seedlog produce` into a record. A line is a value, a key and a value separated by a
 //! delimiter, or a whole record in JSON.
 
-use crate::escapes;
+use crate::args::escapes;
 use crate::failure::Failure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -3,12 +3,12 @@
 
 use super::settings::{Limit, check_keeps_records, deleted_at_once};
 use super::show;
+use crate::args::moment::Age;
+use crate::args::size::Size;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::moment::Age;
+use crate::output::question::confirm_current;
 use crate::output::{self, Output, counted};
-use crate::question::confirm_current;
-use crate::size::Size;
 use clap::Args;
 use indicatif::DecimalBytes;
 use seedlog_client::{ConfigChange, GetTopicDefaultsResponse, Topic, TopicChange};

@@ -4,8 +4,8 @@
 use super::lookup::{ExistingTopic, TopicArgs, describe, numbered_partitions, select_partition};
 use super::show;
 use crate::failure::{Exit, Failure};
+use crate::output::question::{confirm, confirm_current};
 use crate::output::{self, Output, counted};
-use crate::question::{confirm, confirm_current};
 use clap::Args;
 use seedlog_client::{DEFAULT_TOPIC, Partition, Topic};
 use serde_json::json;

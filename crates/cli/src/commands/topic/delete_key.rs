@@ -1,14 +1,14 @@
 //! `seedlog topic delete-key`: writes a tombstone to each partition that has a key. Clients hash keys in different ways,
 //! and a topic can gain partitions, so only a search can tell which these are.
 
-use super::lookup::{numbered_partitions, parse_name};
+use super::lookup::{numbered_partitions, parse_topic_name};
 use crate::connect::{self, ClusterConnection};
 use crate::failure::{Exit, Failure};
+use crate::output::question::confirm;
 use crate::output::{self, Output};
-use crate::question::confirm;
 use bytes::Bytes;
 use clap::Args;
-use seedlog_client::{Cluster, Record, SearchRequest};
+use seedlog_client::{Record, SearchRequest, TopicClient};
 use seedlog_runtime::text::shell_word;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ Examples:
   seedlog topic delete-key profiles cust-7 --decode --yes   the keys are Avro or Protobuf")]
 pub struct DeleteKeyArgs {
     /// Topic name
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_topic_name)]
     topic: String,
 
     /// The key to delete
@@ -50,8 +50,8 @@ type StoredKey = (u32, Bytes);
 pub async fn run(args: DeleteKeyArgs, format: Output) -> Exit {
     let DeleteKeyArgs { topic: name, key, .. } = &args;
     let addr = args.cluster.servers.format_addrs();
-    let cluster = connect::cluster(&args.cluster).await?.0.topic(name);
-    let topic = cluster.info().await.map_err(|error| Failure::call(&addr, error))?;
+    let client = connect::cluster(&args.cluster).await?.0.topic(name);
+    let topic = client.info().await.map_err(|error| Failure::call(&addr, error))?;
     if !topic.is_compacted() {
         return Err(Failure::new(format!(
             "nothing was deleted: {name:?} is not compacted, so a tombstone would remove nothing; see `seedlog topic \
@@ -60,8 +60,8 @@ pub async fn run(args: DeleteKeyArgs, format: Output) -> Exit {
         )));
     }
 
-    let cluster = cluster.topic_id(topic.id);
-    let has_value = find_key(&cluster, &args).await?;
+    let client = client.topic_id(topic.id);
+    let has_value = find_key(&client, &args).await?;
     let in_transaction = numbered_partitions(&topic).filter(|(_, it)| it.first_open_offset.is_some());
     let unsearched: Vec<u32> = in_transaction.map(|(number, _)| number).collect();
     if has_value.is_empty() {
@@ -86,7 +86,7 @@ pub async fn run(args: DeleteKeyArgs, format: Output) -> Exit {
     }
     for (partition, key) in targets {
         let tombstone = Record { key: Some(key), tombstone: true, ..Record::default() };
-        cluster.partition(partition).produce(tombstone).await.map_err(|error| Failure::change(&addr, error))?;
+        client.partition(partition).produce(tombstone).await.map_err(|error| Failure::change(&addr, error))?;
     }
 
     let text = if partitions.is_empty() {
@@ -98,12 +98,12 @@ pub async fn run(args: DeleteKeyArgs, format: Output) -> Exit {
 }
 
 /// Says for each partition with the key whether its newest record there has a value.
-async fn find_key(cluster: &Cluster, args: &DeleteKeyArgs) -> Result<BTreeMap<StoredKey, bool>, Failure> {
+async fn find_key(client: &TopicClient, args: &DeleteKeyArgs) -> Result<BTreeMap<StoredKey, bool>, Failure> {
     let key = Some(args.key.clone().into());
     let mut request = SearchRequest { key, decode: args.decode, max_records: u32::MAX, ..SearchRequest::default() };
     let mut has_value = BTreeMap::new();
     loop {
-        let step = cluster.search(request.clone()).await;
+        let step = client.search(request.clone()).await;
         let step = step.map_err(|error| Failure::call(&args.cluster.servers.format_addrs(), error))?;
         if step.undecoded_records() > 0 {
             return Err(Failure::new(format!("nothing was deleted: cannot decode the key at {}", step.decode_error)));

@@ -1,14 +1,15 @@
-//! Looks up the topic and the partition that the user names on the command line.
+//! Looks up the topic that the user names on the command line.
 
+use crate::args::parse_topic_name;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::Failure;
 use clap::Args;
-use seedlog_client::{ApiError, Client, DescribeTopicResponse, Partition, Topic, check_topic_name};
+use seedlog_client::{Client, DescribeTopicResponse, Topic};
 
 #[derive(Debug, Args)]
 pub struct TopicArgs {
     /// Topic name
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_topic_name)]
     pub name: String,
 
     #[command(flatten)]
@@ -40,29 +41,4 @@ impl TopicArgs {
 pub async fn describe(client: &Client, addr: &str) -> Result<(Topic, DescribeTopicResponse), Failure> {
     let mut described = client.describe().await.map_err(|error| Failure::call(addr, error))?;
     Ok((described.topic.take().unwrap_or_default(), described))
-}
-
-/// Reads the name of a topic from the command line.
-pub fn parse_name(given: &str) -> Result<String, String> {
-    check_topic_name(given).map(|()| given.to_owned()).map_err(|error| error.to_string())
-}
-
-/// The partitions of a topic with their numbers.
-pub fn numbered_partitions(topic: &Topic) -> impl Iterator<Item = (u32, &Partition)> {
-    (0..).zip(&topic.partitions)
-}
-
-/// The partition that `--partition` names, or else the only one.
-///
-/// # Errors
-/// If the topic lacks this partition, or has several and none is named.
-pub fn select_partition(topic: &Topic, given: Option<u32>) -> Result<(u32, &Partition), Failure> {
-    let name = topic.name.clone();
-    let partitions = topic.partitions.len() as u32;
-    if given.is_none() && partitions > 1 {
-        return Err(Failure::usage(format!("{} with --partition", ApiError::PartitionRequired { name, partitions })));
-    }
-    let partition = given.unwrap_or(0);
-    let found = numbered_partitions(topic).nth(partition as usize);
-    found.ok_or_else(|| Failure::usage(ApiError::UnknownPartition { name, partition, partitions }))
 }

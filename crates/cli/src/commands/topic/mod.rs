@@ -6,5 +6,3 @@ pub mod delete_key;
 mod lookup;
 pub mod settings;
 pub mod show;
-
-pub use lookup::{numbered_partitions, parse_name, select_partition};

@@ -3,12 +3,12 @@
 
 use super::lookup::{ExistingTopic, TopicArgs, describe};
 use super::show;
+use crate::args::moment::Age;
+use crate::args::size::Size;
 use crate::connect::{self, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::moment::Age;
+use crate::output::question::{confirm_action, confirm_current};
 use crate::output::{self, Output, counted};
-use crate::question::{confirm_action, confirm_current};
-use crate::size::Size;
 use clap::{ArgGroup, Args};
 use seedlog_client::{ApiError, Client, ConfigChange, DEFAULT_TOPIC, Error, Retention, Topic, TopicChange};
 use seedlog_state::settings::ConfigKey;

@@ -1,15 +1,15 @@
 //! `seedlog topic list` and `seedlog topic describe`, and how all commands print a topic.
 
 use super::lookup::{ExistingTopic, TopicArgs, numbered_partitions};
-use crate::commands::transaction::age_text;
+use crate::args::moment::{self, Age};
+use crate::args::size::Size;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::moment::{self, Age};
+use crate::output::table::table;
 use crate::output::{self, Output, counted};
-use crate::size::Size;
-use crate::table::table;
 use clap::Args;
 use indicatif::DecimalBytes;
+use seedlog_api::rounded_age;
 use seedlog_client::{BlockingTransaction, Fencing, ListTopicsResponse, Partition, Retention, Topic, TopicConfig};
 use serde_json::{Value, json};
 
@@ -70,7 +70,7 @@ pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
     let mut json = as_json(&topic);
     json["record_bytes_max"] = described.record_bytes_max.into();
     json["batch_bytes_max"] = described.batch_bytes_max.into();
-    json["configs"] = described.configs.iter().map(config_json).collect();
+    json["configs"] = json!(described.configs);
     json["blocking_transactions"] = described.blocking_transactions.iter().map(blocking_json).collect();
     json["declared_replication_factor"] = described.declared_replication_factor.into();
 
@@ -119,7 +119,7 @@ fn blocking_table(topic: &Topic, transactions: &[BlockingTransaction]) -> String
             let Some(partition) = topic.partitions.get(*number as usize) else { continue };
             let offsets = format!("{}..{}", partition.stable_end(), partition.next_offset);
             let timeout = Age(it.timeout_ms.into()).to_string();
-            rows.push([number.to_string(), offsets, id.to_owned(), age_text(it.age_ms), timeout]);
+            rows.push([number.to_string(), offsets, id.to_owned(), rounded_age(it.age_ms), timeout]);
         }
     }
 
@@ -147,10 +147,6 @@ fn compaction_text(topic: &Topic) -> String {
 
     let bytes = DecimalBytes(topic.partitions.iter().map(|it| it.dirty_bytes).sum());
     format!("pending for {} ({bytes}); the newest wait for segment.ms or segment.bytes", counted(offsets, "offset"))
-}
-
-fn config_json(config: &TopicConfig) -> Value {
-    json!({ "name": config.name, "value": config.value, "has_effect": config.has_effect, "note": config.note, "is_inherited": config.is_inherited })
 }
 
 /// Warns of each setting whose value the nodes cannot honour.

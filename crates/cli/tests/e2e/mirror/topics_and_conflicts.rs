@@ -4,8 +4,8 @@ use crate::fixtures::mirror::{Mirror, produce, within};
 use crate::fixtures::node::{Node, SOON, must, run, seedlog, text};
 use crate::fixtures::process::{Process, signal};
 use crate::fixtures::wait;
-use seedlog_client::mirror::{MirrorError, MirrorEvent, MirrorOptions};
 use seedlog_client::{Cluster, ClusterOptions};
+use seedlog_mirror::{MirrorError, MirrorEvent, MirrorOptions};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ async fn a_topic_that_gets_a_record_of_its_own_just_before_the_mirror_takes_it_s
             produce(&rpc, &["b0"]);
         }
     };
-    let ended = seedlog_client::mirror::Mirror::new(from, to, options).run(write).await;
+    let ended = seedlog_mirror::Mirror::new(from, to, options).run(write).await;
     assert!(matches!(ended, Err(MirrorError::Writable { .. })), "{ended:?}");
     produce(&b.rpc, &["b1"]);
     assert_eq!(values(&b), "b0\nb1\n");
@@ -75,7 +75,7 @@ async fn lose_race(from: &Node, rival: &Node, to: &Node, is_moment: fn(&MirrorEv
     };
     let [source, destination] = [from, to].map(|node| Cluster::connect([node.rpc.clone()]).unwrap());
     let options = MirrorOptions { ends_at_end: true, ..MirrorOptions::default() };
-    let ended = seedlog_client::mirror::Mirror::new(source, destination, options).run(overtake).await;
+    let ended = seedlog_mirror::Mirror::new(source, destination, options).run(overtake).await;
 
     at(rival, "produce -t t -m last");
     once(rival, to, &["-t", "t"]);
@@ -287,10 +287,10 @@ fn a_single_copy_that_is_interrupted_does_not_report_success() {
 }
 
 /// A mirror whose calls to the destination fail after a second.
-fn hasty(from: &Node, to: &Node, options: MirrorOptions) -> seedlog_client::mirror::Mirror {
+fn hasty(from: &Node, to: &Node, options: MirrorOptions) -> seedlog_mirror::Mirror {
     let soon = ClusterOptions { call_timeout: Duration::from_secs(1), ..ClusterOptions::default() };
     let to = Cluster::connect_with([to.rpc.clone()], soon).unwrap();
-    seedlog_client::mirror::Mirror::new(Cluster::connect([from.rpc.clone()]).unwrap(), to, options)
+    seedlog_mirror::Mirror::new(Cluster::connect([from.rpc.clone()]).unwrap(), to, options)
 }
 
 #[tokio::test]

@@ -1,9 +1,9 @@
 //! Inspects the data directory of the surviving node for `seedlog cluster recover`, and explains to the operator which
 //! records the new cluster will keep and which may be lost.
 
-use crate::commands::backup::report::{topics_json, topics_table};
+use crate::args::moment;
 use crate::failure::Failure;
-use crate::moment;
+use crate::node::report::{topics_json, topics_table};
 use seedlog_agent::StoppedNode;
 use seedlog_log::{DataDir, Identity, LogEnd, verify_data_dir};
 use seedlog_runtime::disk::Disk;

@@ -1,7 +1,7 @@
 //! Formats the spans of a traced call as an indented tree, with the node, start time and duration of each span.
 
 use super::calls::TracedCall;
-use crate::table::table;
+use crate::output::table::table;
 use jiff::Timestamp;
 use seedlog_trace::SpanLine;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use super::shop::TICK_MS;
 use futures_util::future::try_join_all;
-use seedlog_client::{Cluster, ConsumerOptions, Error, PartitionOffset};
+use seedlog_client::{ConsumerOptions, Error, PartitionOffset, TopicClient};
 use seedlog_runtime::clock;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub const NIGHTLY_REPORT: SampleGroup = SampleGroup { name: "nightly-report", me
 
 impl SampleGroup {
     /// Runs the members until one fails.
-    pub async fn run(&self, topic: &Cluster) -> Result<(), Error> {
+    pub async fn run(&self, topic: &TopicClient) -> Result<(), Error> {
         if self.members == 0 {
             return self.commit_first_offsets(topic).await;
         }
@@ -43,7 +43,7 @@ impl SampleGroup {
     }
 
     /// Creates the group, unless an earlier run has done so.
-    async fn commit_first_offsets(&self, topic: &Cluster) -> Result<(), Error> {
+    async fn commit_first_offsets(&self, topic: &TopicClient) -> Result<(), Error> {
         let partitions = topic.committed(self.name).await?.partitions;
         if partitions.iter().any(|partition| partition.offset.is_some()) {
             return Ok(());
@@ -56,7 +56,7 @@ impl SampleGroup {
         topic.commit(self.name, offsets.collect()).await
     }
 
-    async fn run_member(&self, topic: &Cluster) -> Result<(), Error> {
+    async fn run_member(&self, topic: &TopicClient) -> Result<(), Error> {
         let options = ConsumerOptions { session_timeout: SESSION_TIMEOUT, ..ConsumerOptions::default() };
         let mut consumer = topic.consumer(self.name, options).await?;
         loop {

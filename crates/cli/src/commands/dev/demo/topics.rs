@@ -3,7 +3,7 @@
 use super::groups::{BILLING, NIGHTLY_REPORT, SHIPPING, SampleGroup};
 use super::shop::{self, TICK_MS};
 use seedlog_api::v1::ConfigChange;
-use seedlog_client::{ApiError, Cluster, Error, Record, TopicChange, partition_of_key};
+use seedlog_client::{ApiError, Error, Record, TopicChange, TopicClient, partition_of_key};
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -63,7 +63,7 @@ pub static TOPICS: [SampleTopic; 4] = [
 
 impl SampleTopic {
     /// Creates the topic unless it exists, and returns its id.
-    pub async fn create(&self, topic: &Cluster) -> Result<u32, Error> {
+    pub async fn create(&self, topic: &TopicClient) -> Result<u32, Error> {
         let mut settings = TopicChange { partitions: Some(self.partitions), ..TopicChange::default() };
         match self.cleanup {
             CleanupPolicy::AfterHours(hours) => settings.age_ms_max = Some(hours * HOUR_MS),
@@ -80,7 +80,7 @@ impl SampleTopic {
     }
 
     /// Appends the events since the topic's last write, and then each new one. Returns only after an error.
-    pub async fn produce(&self, topic: &Cluster) -> Result<(), Error> {
+    pub async fn produce(&self, topic: &TopicClient) -> Result<(), Error> {
         let partitions = topic.info().await?.partitions;
         let last_write_ms = partitions.iter().map(|partition| partition.last_time_ms).max().unwrap_or(0);
         let mut next_tick = last_write_ms.cast_unsigned() / TICK_MS;

@@ -6,11 +6,11 @@
 use crate::commands::dev::kafka_frame::LENGTH_BYTES;
 use crate::commands::dev::settings::DevSettings;
 use crate::failure::Failure;
-use crate::host_port::HostPort;
 use seedlog_agent::ClientAddrs;
 use seedlog_kafka::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
 use seedlog_kafka::{Api, BadMessage, Request, RequestHeader, decode_response, response_frame};
 use seedlog_runtime::Mutex;
+use seedlog_runtime::host_port::HostPort;
 use seedlog_runtime::network::{is_in_container, is_neighbour};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::output::counted;
 use crc_fast::Digest;
 use position::PositionError;
-use seedlog_client::{Cluster, DescribeTopicResponse, ProducerSequence, Resume, partition_of_key};
+use seedlog_client::{DescribeTopicResponse, ProducerSequence, Resume, TopicClient, partition_of_key};
 use seedlog_runtime::{Mutex, blocking};
 use state::{ResumeState, StateFile};
 use std::fs::File;
@@ -106,9 +106,13 @@ impl ResumeTracker {
     ///
     /// # Errors
     /// If the cluster does not respond, or cannot tell.
-    pub async fn locate(&mut self, cluster: &Cluster, addr: &str) -> Result<(DescribeTopicResponse, Resume), Failure> {
+    pub async fn locate(
+        &mut self,
+        client: &TopicClient,
+        addr: &str,
+    ) -> Result<(DescribeTopicResponse, Resume), Failure> {
         let (described, sequences) =
-            position::find(cluster, &mut self.state).await.map_err(|position_error| match position_error {
+            position::find(client, &mut self.state).await.map_err(|position_error| match position_error {
                 PositionError::Call(error) => Failure::call(addr, error),
                 position_error => cannot_resume(&self.input_path, &position_error.to_string()),
             })?;
@@ -192,12 +196,12 @@ impl ResumeTracker {
     ///
     /// # Errors
     /// If the cluster was rolled back, the state cannot be written, or the sent lines have changed in the file.
-    pub async fn finish(mut self, cluster: &Cluster, acked: u64) -> Result<(), Failure> {
+    pub async fn finish(mut self, client: &TopicClient, acked: u64) -> Result<(), Failure> {
         if acked != self.state.sent_lines {
             return Ok(());
         }
         // Without a response, the state stays as after a kill at this point, which the next run can handle.
-        if let Some(bookmark) = position::bookmark_after_run(cluster, &self.state).await? {
+        if let Some(bookmark) = position::bookmark_after_run(client, &self.state).await? {
             self.state.acked_lines = acked;
             self.state.bookmark = Some(bookmark.to_string());
             self.save().await?;

@@ -3,7 +3,7 @@
 
 use super::state::ResumeState;
 use crate::failure::Failure;
-use seedlog_client::{ApiError, Bookmark, Cluster, DescribeTopicResponse, Error};
+use seedlog_client::{ApiError, Bookmark, DescribeTopicResponse, Error, TopicClient};
 
 /// Why the resume position cannot be determined.
 #[derive(Debug, thiserror::Error)]
@@ -30,14 +30,14 @@ pub enum PositionError {
 ///
 /// # Errors
 /// If the cluster was rolled back during the run.
-pub async fn bookmark_after_run(cluster: &Cluster, state: &ResumeState) -> Result<Option<Bookmark>, Failure> {
+pub async fn bookmark_after_run(client: &TopicClient, state: &ResumeState) -> Result<Option<Bookmark>, Failure> {
     if state.sent_lines == state.earlier_lines {
         return Ok(None);
     }
-    match cluster.describe().await {
+    match client.describe().await {
         Ok(described) => Ok(described.bookmark),
         Err(error) if error.is_other_history() => Err(Failure::new(
-            "the cluster was rolled back to an earlier copy of its data, and may have lost acknowledged lines; run the \
+            "the client was rolled back to an earlier copy of its data, and may have lost acknowledged lines; run the \
              command again",
         )),
         Err(_) => Ok(None),
@@ -47,22 +47,23 @@ pub async fn bookmark_after_run(cluster: &Cluster, state: &ResumeState) -> Resul
 /// Returns the topic's description and, for each partition, the number of records that the log has from the producer in
 /// `state`. Registers a new producer on the first run, or if the old one was forgotten after a complete run.
 pub async fn find(
-    cluster: &Cluster,
+    client: &TopicClient,
     state: &mut ResumeState,
 ) -> Result<(DescribeTopicResponse, Vec<u32>), PositionError> {
-    let cluster_id = cluster.members().await?.own_entry().map(|own| own.cluster_id.clone()).unwrap_or_default();
+    let cluster_id =
+        client.cluster().members().await?.own_entry().map(|own| own.cluster_id.clone()).unwrap_or_default();
     if state.sent_lines == 0 {
-        let described = cluster.describe().await?;
+        let described = client.describe().await?;
         let topic = described.topic.clone().unwrap_or_default();
         state.cluster_id = cluster_id;
         state.topic_id = topic.id;
         state.sent_records = vec![0; topic.partitions.len()];
-        return Ok((described, register_new_producer(cluster, state).await?));
+        return Ok((described, register_new_producer(client, state).await?));
     }
 
-    let cluster = cluster.topic_id(state.topic_id);
+    let client = client.topic_id(state.topic_id);
     let is_other_cluster = cluster_id != state.cluster_id;
-    let described = match cluster.describe_for_produce(Some(state.producer_id)).await {
+    let described = match client.describe_for_produce(Some(state.producer_id)).await {
         Ok(described) => described,
         Err(Error::Server(
             ApiError::ProducerForgotten { .. } | ApiError::TopicDeleted { .. } | ApiError::UnknownTopic { .. },
@@ -70,7 +71,7 @@ pub async fn find(
             return Err(PositionError::OtherCluster { before: state.cluster_id.clone(), now: cluster_id });
         }
         Err(Error::Server(ApiError::TopicDeleted { name } | ApiError::UnknownTopic { name, .. })) => {
-            return match check_history(&cluster, state).await {
+            return match check_history(&client, state).await {
                 Ok(())
                 | Err(PositionError::Call(Error::Server(
                     ApiError::TopicDeleted { .. } | ApiError::UnknownTopic { .. },
@@ -79,12 +80,12 @@ pub async fn find(
             };
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) if state.acked_lines == state.sent_lines => {
-            let described = cluster.describe().await?;
-            check_history(&cluster, state).await?;
-            return Ok((described, register_new_producer(&cluster, state).await?));
+            let described = client.describe().await?;
+            check_history(&client, state).await?;
+            return Ok((described, register_new_producer(&client, state).await?));
         }
         Err(Error::Server(ApiError::ProducerForgotten { .. })) => {
-            check_history(&cluster, state).await?;
+            check_history(&client, state).await?;
             return Err(PositionError::ProducerForgotten {
                 first: state.acked_lines.saturating_add(1),
                 last: state.sent_lines,
@@ -115,11 +116,11 @@ pub async fn find(
 }
 
 /// Detects a rollback with the saved bookmark. This works even for a deleted topic, as nodes check the bookmark first.
-async fn check_history(cluster: &Cluster, state: &ResumeState) -> Result<(), PositionError> {
+async fn check_history(client: &TopicClient, state: &ResumeState) -> Result<(), PositionError> {
     let Some(text) = &state.bookmark else { return Ok(()) };
     let bookmark: Bookmark = text.parse().map_err(Error::Server)?;
 
-    match cluster.with_bookmarks(bookmark.into()).describe().await {
+    match client.with_bookmarks(bookmark.into()).describe().await {
         Err(error) if error.is_other_history() => Err(PositionError::RolledBack),
         Err(error) => Err(error.into()),
         Ok(_) => Ok(()),
@@ -127,8 +128,8 @@ async fn check_history(cluster: &Cluster, state: &ResumeState) -> Result<(), Pos
 }
 
 /// Registers a producer for the remaining lines, and returns its initial sequences. All sent lines must be in the log.
-async fn register_new_producer(cluster: &Cluster, state: &mut ResumeState) -> Result<Vec<u32>, Error> {
-    state.producer_id = cluster.register_producer().await?;
+async fn register_new_producer(client: &TopicClient, state: &mut ResumeState) -> Result<Vec<u32>, Error> {
+    state.producer_id = client.cluster().register_producer().await?;
     state.earlier_lines = state.sent_lines;
     state.sent_records.fill(0);
     Ok(state.sent_records.clone())

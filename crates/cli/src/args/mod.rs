@@ -1,0 +1,14 @@
+//! Reads the values of flags that several commands have.
+
+pub mod escapes;
+pub mod local_path;
+pub mod moment;
+mod names;
+pub mod password;
+mod resolve;
+pub mod size;
+mod start_position;
+
+pub use names::{numbered_partitions, parse_group_name, parse_topic_name, select_partition};
+pub use resolve::resolve;
+pub use start_position::StartPosition;
