@@ -22,6 +22,7 @@ pub mod refusal;
 pub mod retention;
 #[cfg(test)]
 mod schema;
+mod sequence_row;
 pub mod settings;
 mod state_machine;
 pub mod topics;

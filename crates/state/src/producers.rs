@@ -1,13 +1,17 @@
-//! The state of idempotent producers. For each producer and partition, it holds the next sequence number and the most
-//! recent batches, so that a retried batch is recognized and not appended twice.
+//! The table of idempotent producers, and the bytes that it takes. A producer has a row for each partition to which it
+//! writes (`sequence_row.rs`), by which a retried batch is recognized and not appended twice.
+//!
+//! All times here are counted times: sums of the log's time counts.
+
+pub use crate::sequence_row::SequenceVerdict;
+pub use seedlog_records::ProducerSequence;
 
 use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
 use crate::refusal::Refusal;
+use crate::sequence_row::SequenceRow;
 use crate::topics::{PartitionId, Placement};
 use imbl::OrdMap;
-use seedlog_records::IN_FLIGHT_MAX;
-pub use seedlog_records::ProducerSequence;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -28,39 +32,23 @@ pub struct Producers {
 /// The sum of [`Producer::bytes`], both in total and grouped by the time of last activity.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct ProducerSizes {
-    all: usize,
+    total: usize,
     by_last_active_ms: OrdMap<u64, usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Producer {
-    /// The counted time (the log's own clock: the sum of all time counts) at the producer's last appended batch, or at
-    /// its registration.
+    /// The time of the producer's last appended batch, or of its registration.
     #[serde(rename = "active_ms")]
     last_active_ms: u64,
-    /// False if the producer was created implicitly by a batch. It may then have sent earlier batches that have been
-    /// forgotten.
+    /// False if a batch has created the producer. It may then have sent earlier batches that have been forgotten.
     is_registered: bool,
-    /// Set when a topic to which the producer has written is first deleted: the next unused partition id at that time.
-    /// Partitions from this id on may belong to a recreated topic, in which Kafka clients continue their old sequences.
-    recreated_from: Option<PartitionId>,
+    /// Partitions from this id on are newer than the first deletion of a topic to which the producer has written. They
+    /// may belong to a topic of the same name, in which Kafka clients continue their old sequences.
+    #[serde(rename = "recreated_from")]
+    maybe_recreated_from: Option<PartitionId>,
     /// Sorted by partition.
     rows: Vec<SequenceRow>,
-}
-
-/// The sequence state of a producer in one partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename = "Row")]
-struct SequenceRow {
-    partition: PartitionId,
-    epoch: u16,
-    next_sequence: u32,
-    /// The number of records appended in this epoch, used to tell an old sequence from a gap. Sequences wrap, so it is
-    /// capped at half of their range.
-    records: u32,
-    /// The record count and first offset of the most recent batches of this epoch, newest first. Unused slots have a
-    /// count of 0.
-    batches: [(u32, u64); IN_FLIGHT_MAX],
 }
 
 impl Producer {
@@ -68,32 +56,35 @@ impl Producer {
         PRODUCER_BYTES + self.rows.len() * PRODUCER_ROW_BYTES
     }
 
-    /// The position of the partition's row, or the position at which it belongs.
-    fn find(&self, partition: PartitionId) -> Result<usize, usize> {
-        self.rows.binary_search_by_key(&partition, |row| row.partition)
+    fn row(&self, partition: PartitionId) -> Option<&SequenceRow> {
+        let at = self.rows.binary_search_by_key(&partition, |row| row.partition).ok()?;
+        Some(&self.rows[at])
     }
 
-    fn row_mut(&mut self, partition: PartitionId) -> &mut SequenceRow {
-        let at = self.find(partition).unwrap_or_else(|at| {
-            // The usual growth of a vector would take up to four times the counted memory.
-            if self.rows.len() == self.rows.capacity() {
-                self.rows.reserve_exact(self.rows.len() / 8 + 1);
+    fn row_or_insert(&mut self, partition: PartitionId) -> &mut SequenceRow {
+        let at = match self.rows.binary_search_by_key(&partition, |row| row.partition) {
+            Ok(at) => at,
+            Err(at) => {
+                // The usual growth of a vector would take up to four times the counted memory.
+                if self.rows.len() == self.rows.capacity() {
+                    self.rows.reserve_exact(self.rows.len() / 8 + 1);
+                }
+                self.rows.insert(at, SequenceRow::new(partition, 0));
+                at
             }
-            self.rows.insert(at, SequenceRow { partition, ..SequenceRow::default() });
-            at
-        });
+        };
         &mut self.rows[at]
     }
 }
 
 impl ProducerSizes {
     fn add(&mut self, last_active_ms: u64, bytes: usize) {
-        self.all += bytes;
+        self.total += bytes;
         *self.by_last_active_ms.entry(last_active_ms).or_default() += bytes;
     }
 
     fn remove(&mut self, last_active_ms: u64, bytes: usize) {
-        self.all -= bytes;
+        self.total -= bytes;
         self.by_last_active_ms[&last_active_ms] -= bytes;
         if self.by_last_active_ms[&last_active_ms] == 0 {
             self.by_last_active_ms.remove(&last_active_ms);
@@ -126,27 +117,28 @@ impl Producers {
 
     /// The bytes charged for all producers.
     pub fn bytes(&self) -> usize {
-        self.sizes.all
+        self.sizes.total
     }
 
-    /// The id and size of each producer that has been active since the counted time `since_ms`.
+    /// The id and the bytes of each producer that has been active since `since_ms`.
     pub fn active(&self, since_ms: u64) -> impl Iterator<Item = (u64, usize)> {
-        self.by_id.iter().filter(move |(_, it)| it.last_active_ms >= since_ms).map(|(id, it)| (*id, it.bytes()))
+        let active = self.by_id.iter().filter(move |(_, producer)| producer.last_active_ms >= since_ms);
+        active.map(|(id, producer)| (*id, producer.bytes()))
     }
 
-    /// The earliest cutoff for [`Producers::forget`] that leaves at most `bytes_max`, but no later than `latest_ms`.
+    /// The earliest time for [`Producers::forget_idle`] that leaves at most `bytes_max`, but no later than `latest_ms`.
     /// `None` if it would forget no producer.
-    pub(crate) fn cutoff_ms(&self, bytes_max: usize, latest_ms: u64) -> Option<u64> {
-        let mut left = self.bytes();
-        let mut cutoff = None;
+    pub(crate) fn idle_cutoff_ms(&self, bytes_max: usize, latest_ms: u64) -> Option<u64> {
+        let mut kept_bytes = self.bytes();
+        let mut cutoff_ms = None;
         for (last_active_ms, bytes) in self.sizes.by_last_active_ms.range(..latest_ms) {
-            if left <= bytes_max {
+            if kept_bytes <= bytes_max {
                 break;
             }
-            left -= bytes;
-            cutoff = Some(last_active_ms + 1);
+            kept_bytes -= bytes;
+            cutoff_ms = Some(last_active_ms + 1);
         }
-        cutoff
+        cutoff_ms
     }
 
     /// The bytes charged for one producer, or 0 if it is unknown.
@@ -155,10 +147,10 @@ impl Producers {
     }
 
     /// The bytes that a batch of the producer in this partition would add.
-    pub(crate) fn growth(&self, id: u64, partition: PartitionId) -> usize {
-        match self.by_id.get(&id).map(|producer| producer.find(partition)) {
-            Some(Ok(_)) => 0,
-            Some(Err(_)) => PRODUCER_ROW_BYTES,
+    pub(crate) fn growth_bytes(&self, id: u64, partition: PartitionId) -> usize {
+        match self.by_id.get(&id) {
+            Some(producer) if producer.row(partition).is_some() => 0,
+            Some(_) => PRODUCER_ROW_BYTES,
             None => PRODUCER_BYTES + PRODUCER_ROW_BYTES,
         }
     }
@@ -166,92 +158,56 @@ impl Producers {
     /// The epoch and the next sequence of a producer in a partition. `None` if the producer is unknown, or is
     /// unregistered and has not written to this partition.
     pub fn position(&self, id: u64, partition: PartitionId) -> Option<ProducerSequence> {
-        self.row(id, partition).map(|row| ProducerSequence { id, epoch: row.epoch, sequence: row.next_sequence })
+        let row = self.current_row(id, partition)?;
+        Some(ProducerSequence { id, epoch: row.epoch, sequence: row.next_sequence })
     }
 
-    /// A registered producer begins in each partition with epoch 0 and sequence 0.
-    fn row(&self, id: u64, partition: PartitionId) -> Option<SequenceRow> {
+    fn current_row(&self, id: u64, partition: PartitionId) -> Option<SequenceRow> {
         let producer = self.by_id.get(&id)?;
-        let found = producer.find(partition).ok().map(|at| producer.rows[at]);
-        found.or_else(|| producer.is_registered.then(SequenceRow::default))
+        match producer.row(partition) {
+            Some(row) => Some(*row),
+            // A registered producer begins in each partition with epoch 0 and sequence 0.
+            None if producer.is_registered => Some(SequenceRow::new(partition, 0)),
+            None => None,
+        }
     }
 
-    /// True if the producer has no row for the partition, and is unknown, unregistered, or may be writing to a
-    /// recreated topic.
+    /// Whether the producer may be continuing a sequence in this partition of which the table knows nothing.
     pub fn is_next_sequence_unknown(&self, id: u64, partition: PartitionId) -> bool {
         let Some(producer) = self.by_id.get(&id) else { return true };
-        let may_be_recreated = producer.recreated_from.is_some_and(|from| partition >= from);
+        let may_be_recreated = producer.maybe_recreated_from.is_some_and(|from| partition >= from);
         let starts_at_0 = producer.is_registered && !may_be_recreated;
-        producer.find(partition).is_err() && !starts_at_0
+        producer.row(partition).is_none() && !starts_at_0
     }
 
-    pub(crate) fn register(&mut self, id: u64, counted_ms: u64) -> Result<(), Refusal> {
+    pub(crate) fn register(&mut self, id: u64, now_ms: u64) -> Result<(), Refusal> {
         if self.contains(id) {
             return Err(Refusal::ProducerExists);
         }
-        self.change(id, |new| {
-            *new = Producer { last_active_ms: counted_ms, is_registered: true, ..Producer::default() }
-        });
+        self.insert(id, Producer { last_active_ms: now_ms, is_registered: true, ..Producer::default() });
         Ok(())
     }
 
-    /// Checks the epoch and sequence of a batch. Returns `None` if it is the expected next batch, or its original first
-    /// offset if it repeats a recent one. Any other batch is refused.
-    pub fn check(
-        &self,
-        producer: ProducerSequence,
-        partition: PartitionId,
-        count: u32,
-    ) -> Result<Option<u64>, Refusal> {
-        let ProducerSequence { id, epoch, sequence } = producer;
-        let row = self.row(id, partition).ok_or(Refusal::ProducerForgotten { id })?;
-        if epoch < row.epoch {
-            return Err(Refusal::EpochTooOld { epoch: epoch.into(), current: row.epoch.into() });
+    /// Checks the epoch and the sequence of a batch of `count` records.
+    pub fn check_sequence(&self, sent: ProducerSequence, partition: PartitionId, count: u32) -> SequenceVerdict {
+        match self.current_row(sent.id, partition) {
+            Some(row) => row.check(sent, count),
+            None => SequenceVerdict::Refused(Refusal::ProducerForgotten { id: sent.id }),
         }
-
-        let row = if epoch > row.epoch { SequenceRow::default() } else { row };
-        // Sequences wrap, so a batch that is ahead gives a very large number.
-        let behind = producer.records_until(row.next_sequence);
-        if behind == 0 {
-            return Ok(None);
-        }
-
-        let mut records = 0;
-        for (known_count, first_offset) in row.batches.into_iter().filter(|(count, _)| *count > 0) {
-            records += u64::from(known_count);
-            if records == u64::from(behind) && known_count == count {
-                return Ok(Some(first_offset));
-            }
-        }
-
-        let sequence = sequence.into();
-        let expected = row.next_sequence.into();
-        Err(if behind <= row.records {
-            Refusal::SequenceTooOld { sequence, expected }
-        } else {
-            Refusal::SequenceGap { sequence, expected }
-        })
     }
 
-    /// Notes an appended batch. `counted_ms` is the counted time.
-    pub(crate) fn note_batch(&mut self, sent: ProducerSequence, placement: Placement, counted_ms: u64) {
-        self.change(sent.id, |producer| {
-            producer.last_active_ms = counted_ms;
-            let row = producer.row_mut(placement.partition);
-            if row.epoch != sent.epoch {
-                *row = SequenceRow { partition: row.partition, epoch: sent.epoch, ..SequenceRow::default() };
-            }
-            row.next_sequence = sent.after(placement.count).sequence;
-            row.records = row.records.saturating_add(placement.count).min(ProducerSequence::SEQUENCE_MAX / 2);
-            row.batches.rotate_right(1);
-            row.batches[0] = (placement.count, placement.first_offset);
+    /// Notes an appended batch.
+    pub(crate) fn note_batch(&mut self, sent: ProducerSequence, placement: Placement, now_ms: u64) {
+        self.change_or_create(sent.id, |producer| {
+            producer.last_active_ms = now_ms;
+            producer.row_or_insert(placement.partition).note_batch(sent, placement);
         });
     }
 
     /// Forgets the producer's last batches in a partition, so that no batch counts as a repeat of them. The next
     /// sequence stays the same.
     pub(crate) fn forget_batches(&mut self, id: u64, partition: PartitionId) {
-        self.change(id, |producer| producer.row_mut(partition).batches = Default::default());
+        self.change_or_create(id, |producer| producer.row_or_insert(partition).forget_batches());
     }
 
     /// Removes the rows of the `deleted` partitions, which are sorted. `next_id` is the id of the next new partition.
@@ -260,16 +216,16 @@ impl Producers {
         let affected = self.by_id.iter().filter(|(_, producer)| producer.rows.iter().any(is_deleted));
         let ids: Vec<u64> = affected.map(|(id, _)| *id).collect();
         for id in ids {
-            self.change(id, |producer| {
+            self.change_or_create(id, |producer| {
                 producer.rows.retain(|row| !is_deleted(row));
                 producer.rows.shrink_to_fit();
-                producer.recreated_from.get_or_insert(next_id);
+                producer.maybe_recreated_from.get_or_insert(next_id);
             });
         }
     }
 
-    /// Removes the producers that were last active before the counted time reached `before_ms`.
-    pub(crate) fn forget(&mut self, before_ms: u64) {
+    /// Removes the producers that were last active before `before_ms`.
+    pub(crate) fn forget_idle(&mut self, before_ms: u64) {
         for (id, _) in self.by_id.clone().iter().filter(|(_, producer)| producer.last_active_ms < before_ms) {
             self.remove(*id);
         }
@@ -281,14 +237,17 @@ impl Producers {
         }
     }
 
-    /// Changes or creates a producer, and keeps the sums up to date.
-    fn change(&mut self, id: u64, change: impl FnOnce(&mut Producer)) {
+    fn insert(&mut self, id: u64, new: Producer) {
+        self.sizes.add(new.last_active_ms, new.bytes());
+        self.by_id.insert(id, new.into());
+    }
+
+    /// Keeps [`Producers::sizes`] up to date.
+    fn change_or_create(&mut self, id: u64, change: impl FnOnce(&mut Producer)) {
         let Some(producer) = self.by_id.get_mut(&id) else {
             let mut new = Producer::default();
             change(&mut new);
-            self.sizes.add(new.last_active_ms, new.bytes());
-            self.by_id.insert(id, new.into());
-            return;
+            return self.insert(id, new);
         };
 
         let old_ms = producer.last_active_ms;
@@ -324,6 +283,7 @@ impl Producers {
 
 #[cfg(test)]
 mod tests {
+    use super::SequenceVerdict::{Next, Refused, Repeated};
     use super::*;
 
     fn at(id: u64, sequence: u32) -> ProducerSequence {
@@ -336,10 +296,11 @@ mod tests {
         let last = ProducerSequence::SEQUENCE_MAX;
         producers.note_batch(at(1, last - 9), Placement { partition: 0, first_offset: 62, count: 8 }, 0);
         producers.note_batch(at(1, last - 1), Placement { partition: 0, first_offset: 70, count: 5 }, 1);
-        assert_eq!(producers.check(at(1, 3), 0, 1), Ok(None));
-        assert_eq!(producers.check(at(1, last - 1), 0, 5), Ok(Some(70)));
-        assert!(matches!(producers.check(at(1, last - 9), 0, 5), Err(Refusal::SequenceTooOld { expected: 3, .. })));
-        assert!(matches!(producers.check(at(1, 4), 0, 5), Err(Refusal::SequenceGap { expected: 3, .. })));
+        let check = |sequence, count| producers.check_sequence(at(1, sequence), 0, count);
+        assert_eq!(check(3, 1), Next);
+        assert_eq!(check(last - 1, 5), Repeated { first_offset: 70 });
+        assert!(matches!(check(last - 9, 5), Refused(Refusal::SequenceTooOld { expected: 3, .. })));
+        assert!(matches!(check(4, 5), Refused(Refusal::SequenceGap { expected: 3, .. })));
     }
 
     #[test]
@@ -352,13 +313,13 @@ mod tests {
         }
         let each = PRODUCER_BYTES + 100 * PRODUCER_ROW_BYTES;
         assert!(codec::encode(&producers).len() <= producers.bytes());
-        assert_eq!(producers.cutoff_ms(3 * each, 9), None);
-        assert_eq!(producers.cutoff_ms(0, 1), None);
-        assert_eq!(producers.cutoff_ms(2 * each, 9), Some(2));
+        assert_eq!(producers.idle_cutoff_ms(3 * each, 9), None);
+        assert_eq!(producers.idle_cutoff_ms(0, 1), None);
+        assert_eq!(producers.idle_cutoff_ms(2 * each, 9), Some(2));
 
-        producers.forget(2);
+        producers.forget_idle(2);
         assert_eq!([1, 2, 3].map(|id| producers.position(id, 99).is_some()), [true, false, true]);
-        assert_eq!(producers.check(at(2, 0), 0, 1), Err(Refusal::ProducerForgotten { id: 2 }));
+        assert_eq!(producers.check_sequence(at(2, 0), 0, 1), Refused(Refusal::ProducerForgotten { id: 2 }));
         assert_eq!(producers.bytes(), 2 * each);
         assert_eq!(Vec::from_iter(producers.active(3)), [(3, each)]);
     }

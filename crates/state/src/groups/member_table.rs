@@ -246,15 +246,18 @@ impl MemberTable {
             return Err(stale.into());
         }
 
-        let mut foreign = BTreeSet::new();
+        // Only with its current epoch may a member commit for partitions that it does not hold.
+        let mut not_held = BTreeSet::new();
         for partition in partitions {
             match member.held_since(&partition) {
                 Some(since) if since <= epoch => {}
-                None if epoch == member.epoch => drop(foreign.insert(partition)),
+                None if epoch == member.epoch => {
+                    not_held.insert(partition);
+                }
                 _ => return Err(stale.into()),
             }
         }
-        if foreign.is_empty() {
+        if not_held.is_empty() {
             return Ok(());
         }
 
@@ -264,7 +267,7 @@ impl MemberTable {
         }
         // A client can learn its next epoch in the middle of a transaction, whose records another member then repeats.
         let mut given_to_members = self.rows().flat_map(|row| row.held().chain(&row.target));
-        if is_transactional && given_to_members.any(|partition| foreign.contains(partition)) {
+        if is_transactional && given_to_members.any(|partition| not_held.contains(partition)) {
             return Err(stale.into());
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! [`Members`]: the members of a group under either rebalance protocol, and what both have in common.
 
+use super::commit::{CommitMode, Committer};
 use super::generation::Generation;
 use super::member_table::{CommittingMember, MemberTable};
-use super::{Committer, check_committer};
 use crate::refusal::{BadGroup, Refusal};
 use crate::topics::{PartitionId, Topics};
 use serde::{Deserialize, Serialize};
@@ -84,11 +84,24 @@ impl Members {
         if let Members::Consumer(table) = self { Some(table) } else { None }
     }
 
+    pub(super) fn check_epoch(&self, given: u32) -> Result<(), BadGroup> {
+        let current = self.epoch();
+        if given == current { Ok(()) } else { Err(BadGroup::Generation { given, current }) }
+    }
+
+    /// Returns the current generation, if the group is classic and `given` is its number.
+    pub(super) fn check_generation(&self, given: u32) -> Result<&Generation, BadGroup> {
+        match self {
+            Members::Classic(current) if current.number == given => Ok(current.as_ref()),
+            _ => Err(BadGroup::Generation { given, current: self.epoch() }),
+        }
+    }
+
     /// Checks that `committer` may commit offsets for `partitions`, by itself or in a transaction.
     pub(super) fn check_commit<'a>(
         &self,
         committer: &Committer,
-        is_transactional: bool,
+        mode: CommitMode,
         partitions: impl Iterator<Item = &'a PartitionId>,
         topics: &Topics,
     ) -> Result<(), Refusal> {
@@ -98,6 +111,7 @@ impl Members {
             return Ok(self.check_outsider(committer)?);
         };
 
+        let is_transactional = mode == CommitMode::InTransaction;
         match self {
             Members::Classic(current) => match check_committer(current, *generation, id, instance_id.as_deref()) {
                 // As in Kafka, this is safe because the next owner of a partition waits for pending offsets.
@@ -115,10 +129,23 @@ impl Members {
     /// Checks a committer that is not a member.
     pub(super) fn check_outsider(&self, committer: &Committer) -> Result<(), BadGroup> {
         match *committer {
-            Committer::Admin { generation } if generation == self.epoch() => Ok(()),
-            Committer::Admin { generation } => Err(BadGroup::Generation { given: generation, current: self.epoch() }),
+            Committer::Admin { generation } => self.check_epoch(generation),
             _ if self.is_empty() => Ok(()),
             _ => Err(BadGroup::HasMembers { members: self.len() }),
         }
     }
+}
+
+/// Checks that a member of a classic group may commit offsets.
+fn check_committer(current: &Generation, generation: u32, id: &str, instance_id: Option<&str>) -> Result<(), BadGroup> {
+    if current.member(id).is_none_or(|member| member.is_gone) {
+        let successor = instance_id.and_then(|instance| current.static_member(instance));
+        // librdkafka forgets its id after a long outage, and would fail permanently if it was told that it is fenced.
+        let is_replaced = !id.is_empty() && successor.is_some_and(|member| !member.is_gone);
+        return Err(if is_replaced { BadGroup::FencedInstance } else { BadGroup::UnknownMember });
+    }
+    if generation != current.number {
+        return Err(BadGroup::Generation { given: generation, current: current.number });
+    }
+    if current.is_assigned { Ok(()) } else { Err(BadGroup::Rebalancing) }
 }

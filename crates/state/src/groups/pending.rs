@@ -1,7 +1,8 @@
 //! Pending offsets: the offsets that open transactions have sent for a group with TxnOffsetCommit. They become
 //! committed offsets when the transaction commits, and are dropped when it aborts.
 
-use super::{ApplyTime, Committer, Group, GroupOffset, Groups, check_metadata};
+use super::commit::{CommitMode, Committer, check_metadata};
+use super::{ApplyTime, Group, GroupOffset, Groups};
 use crate::refusal::Refusal;
 use crate::topics::{PartitionId, Topics};
 use crate::transactions::TransactionEnding;
@@ -62,16 +63,14 @@ impl Groups {
     ) -> Result<(), Refusal> {
         check_metadata(sent.offsets.values())?;
         if let Some(by) = &sent.by {
-            self.members_of(&sent.group).check_commit(by, true, sent.offsets.keys(), topics)?;
+            self.members_of(&sent.group).check_commit(by, CommitMode::InTransaction, sent.offsets.keys(), topics)?;
             self.check_topics_are_assigned(&sent.group, by, sent.offsets.keys(), topics)?;
         }
         if sent.offsets.keys().any(|id| topics.partition(*id).is_none()) {
             return Err(Refusal::UnknownTopic);
         }
 
-        let topics_end = self.get(&sent.group).map_or(topics.next_id(), |group| group.topics_end);
-        let group = self.reserve(&sent.group, self.bytes_needed_for_pending(&sent), now);
-        group.topics_end = topics_end;
+        let group = self.reserve_for_offsets(&sent.group, self.bytes_needed_for_pending(&sent), topics, now);
         for (partition, committed) in sent.offsets {
             let key = PendingOffsetKey { partition, producer_id };
             let pending = PendingOffset { index, committed };

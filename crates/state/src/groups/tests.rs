@@ -1,4 +1,5 @@
 use super::*;
+use crate::refusal::{BadGroup, Refusal};
 use crate::settings::TopicChange;
 
 /// The groups, and the topics `default` (partition 0) and `copy` (partition 1), which is mirrored.

@@ -160,7 +160,7 @@ impl Admission<'_> {
     fn admit_batch(&mut self, append: &AppendHeader) -> Result<(), Refusal> {
         let Some(producer) = append.producer else { return Ok(()) };
         let producers = &self.state.producers;
-        if producers.growth(producer.id, append.partition) == 0 {
+        if producers.growth_bytes(producer.id, append.partition) == 0 {
             return Ok(());
         }
         // The state machine will refuse this batch anyway, and with a more useful error.
@@ -214,12 +214,12 @@ impl Admission<'_> {
 
         // The state machine refuses the batch of an unknown producer.
         let Some(name) = transactions.name_of(producer.id) else { return Ok(()) };
-        self.admit_transaction_bytes(name, transactions.sequences().growth(producer.id, partition.id))
+        self.admit_transaction_bytes(name, transactions.sequences().growth_bytes(producer.id, partition.id))
     }
 
     /// Offsets are charged when they are sent, so that the commit never needs additional space.
     fn admit_transaction(&mut self, name: &str, change: &TransactionChange) -> Result<(), Refusal> {
-        self.admit_transaction_bytes(name, self.state.transactions.growth(name, change))?;
+        self.admit_transaction_bytes(name, self.state.transactions.growth_bytes(name, change))?;
         if let TransactionChange::Offsets { offsets, .. } = change {
             let bytes = self.state.groups.bytes_needed_for_pending(offsets);
             self.admit_group(&offsets.group, bytes, GroupGrowth::Offsets)?;

@@ -80,7 +80,7 @@ impl StateLimits {
             return None;
         }
         let kept_bytes = total.saturating_sub(excess + self.producer_bytes / 16);
-        let before_ms = state.producers.cutoff_ms(kept_bytes, self.active_since_ms(state))?;
+        let before_ms = state.producers.idle_cutoff_ms(kept_bytes, self.active_since_ms(state))?;
         Some(Command::ForgetProducers { before_ms })
     }
 

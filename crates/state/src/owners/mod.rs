@@ -130,7 +130,7 @@ impl State {
 
     /// The object that grows when a batch of this producer is appended. `None` for most batches.
     pub(crate) fn object_of_batch(&self, id: u64, partition: PartitionId) -> Option<ObjectBefore> {
-        if self.sequences_of(id).growth(id, partition) == 0 {
+        if self.sequences_of(id).growth_bytes(id, partition) == 0 {
             return None;
         }
         Some(self.measure(match self.transactions.name_of(id) {
@@ -159,7 +159,8 @@ impl State {
             return;
         }
 
-        let new_creator = principal.filter(|_| old == 0);
+        // Only the entry that creates an object gives it a creator.
+        let new_creator = if old == 0 { principal } else { None };
         match before.object {
             OwnedObject::Producer { id, partition } => {
                 let creator = new_creator.or(self.producer_creator(id, None));

@@ -3,7 +3,9 @@
 //!
 //! An entry is applied in two phases. [`State::decide`] assigns offsets and the append time without changing anything,
 //! because the log stores both in the entry's frame. `apply_decision` then updates the state. [`State::apply`] does
-//! both.
+//! both. `commands.rs` applies the commands.
+
+mod commands;
 
 use crate::access::Access;
 use crate::cleaner::Erasures;
@@ -11,7 +13,7 @@ use crate::entry::{Append, AppendHeader, BadPayload, Entry, EntryId, EntryKind, 
 use crate::groups::{ApplyTime, Groups};
 use crate::history::History;
 use crate::owners::{Ownership, PrincipalId};
-use crate::producers::Producers;
+use crate::producers::{Producers, SequenceVerdict};
 use crate::quotas::Quotas;
 use crate::refusal::{BadTransaction, Refusal};
 use crate::retention::EntryAges;
@@ -139,15 +141,15 @@ impl State {
         let effect = match entry.kind {
             EntryKind::Blank | EntryKind::Membership => EntryEffect::Unchanged(Outcome::Nothing),
             EntryKind::Command => {
-                let command;
-                (command, principal) = Command::decode_with_principal(&entry.payload)?;
+                let (command, sender) = Command::decode_with_principal(&entry.payload)?;
+                principal = sender;
                 EntryEffect::Command(command.into())
             }
             EntryKind::Records => {
                 let append = Append::inspect(&entry.payload)?;
                 principal = append.conditions.principal;
                 match self.decide_records(append).unwrap_or_else(Outcome::Refused) {
-                    Outcome::Appended { first_offset, count: count @ 1.. } => {
+                    Outcome::Appended { first_offset, count } if count > 0 => {
                         placement = Placement { partition: append.partition, first_offset, count };
                         let AppendHeader { producer, is_transactional, has_gap, timestamp_ms_max, .. } = append;
                         EntryEffect::Append { producer, is_transactional, has_gap, timestamp_ms_max }
@@ -165,7 +167,7 @@ impl State {
     fn earliest_time_ms(&self, effect: &EntryEffect) -> u64 {
         let EntryEffect::Command(command) = effect else { return self.time_ms };
         let may_switch = matches!(&**command, Command::SetTopic { change, .. } if change.may_switch_timestamps());
-        self.time_ms.saturating_add((may_switch && self.level >= FeatureLevel::V0_2).into())
+        if may_switch && self.level >= FeatureLevel::V0_2 { self.time_ms.saturating_add(1) } else { self.time_ms }
     }
 
     /// Decides whether a batch is appended. Duplicates are detected before the conditions and settings are checked, so
@@ -178,11 +180,13 @@ impl State {
         let producers = if transactional.is_some() { self.transactions.sequences() } else { &self.producers };
 
         let may_start_anywhere = |id| conditions.any_start && producers.is_next_sequence_unknown(id, partition.id);
-        let repeated = match producer {
-            Some(producer) if !may_start_anywhere(producer.id) => producers.check(producer, partition.id, count),
-            _ => Ok(None),
+        let verdict = match producer {
+            Some(producer) if !may_start_anywhere(producer.id) => {
+                producers.check_sequence(producer, partition.id, count)
+            }
+            _ => SequenceVerdict::Next,
         };
-        if let Ok(Some(first_offset)) = repeated {
+        if let SequenceVerdict::Repeated { first_offset } = verdict {
             return Ok(Outcome::Repeated { first_offset, count });
         }
 
@@ -195,7 +199,9 @@ impl State {
             settings.check_batch(append.batch_bytes)?;
         }
         // A sequence error is reported only if the topic's settings accept the batch.
-        repeated?;
+        if let SequenceVerdict::Refused(refusal) = verdict {
+            return Err(refusal);
+        }
 
         let next = partition.next_offset;
         match conditions.expected_offset {
@@ -235,16 +241,16 @@ impl State {
                 if has_gap {
                     self.topics_mut().note_gap(placement.partition);
                 }
-                let growing = producer.and_then(|producer| self.object_of_batch(producer.id, placement.partition));
-                match producer {
-                    Some(producer) if is_transactional => self.note_transactional_batch(producer, placement),
-                    Some(producer) => {
+                if let Some(producer) = producer {
+                    let growing = self.object_of_batch(producer.id, placement.partition);
+                    if is_transactional {
+                        self.note_transactional_batch(producer, placement);
+                    } else {
                         Arc::make_mut(&mut self.producers).note_batch(producer, placement, self.ages.counted_ms());
                     }
-                    None => {}
-                }
-                if let Some(object) = growing {
-                    self.charge_owner(object, principal);
+                    if let Some(object) = growing {
+                        self.charge_owner(object, principal);
+                    }
                 }
 
                 self.history.note_change(entry.id);
@@ -263,175 +269,12 @@ impl State {
         partition.is_none_or(|it| first_offset < it.first_offset || it.compaction.revision > 0)
     }
 
-    /// Below level 7, a checkpoint has no place for this.
+    /// Notes that the log now has bytes of deleted records, which an erasure must remove. Below level 7, a checkpoint
+    /// has no place for this.
     fn note_deletion(&mut self, entry: EntryId) {
         if self.level >= FeatureLevel::V0_3 {
             self.erasures.note_deletion(entry.index, self.ages.counted_ms());
         }
-    }
-
-    /// Applies `command` without an entry, to predict its outcome. This modifies `self`, so call it on a clone.
-    ///
-    /// # Errors
-    /// If the state machine would refuse the command.
-    pub fn dry_run(&mut self, command: Command) -> Result<Outcome, Refusal> {
-        self.apply_and_charge(command, EntryId::default(), None)
-    }
-
-    /// Applies a command, and charges its effect to the owners of the objects.
-    fn apply_and_charge(
-        &mut self,
-        command: Command,
-        entry: EntryId,
-        principal: Option<PrincipalId>,
-    ) -> Result<Outcome, Refusal> {
-        let objects = self.objects_of_command(&command);
-        let outcome = self.apply_command(command, entry);
-        for object in objects {
-            self.charge_owner(object, principal);
-        }
-        self.recount_shrunk_tables();
-        outcome
-    }
-
-    fn apply_command(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
-        Ok(match command {
-            Command::CreateTopic { name, settings } => {
-                let created = self.topics_mut().create(&name, settings)?;
-                Outcome::Topic(created.into())
-            }
-            Command::SetTopic { topic, change } => {
-                let time_ms = Some(self.time_ms).filter(|_| self.level >= FeatureLevel::V0_2);
-                let changed = self.topics_mut().set(topic, change, entry.index, time_ms)?;
-                Outcome::Topic(changed.into())
-            }
-            Command::DeleteTopic { topic } => {
-                let deleted = self.topics_mut().delete(topic)?;
-                let ids: Vec<PartitionId> = deleted.partitions.iter().map(|partition| partition.id).collect();
-                Arc::make_mut(&mut self.producers).remove_partitions(&ids, self.topics.next_id());
-                Arc::make_mut(&mut self.groups).remove_partitions(&ids);
-                Arc::make_mut(&mut self.transactions).remove_partitions(&ids, self.topics.next_id());
-                self.deleted_end = entry.index.saturating_add(1);
-                Outcome::Topic(deleted.into())
-            }
-            Command::Trim(points) => {
-                self.deleted_end = entry.index.saturating_add(1);
-                let mut first_offsets = Vec::with_capacity(points.len());
-                for (partition, offset) in points {
-                    first_offsets.push(self.topics_mut().trim(partition, offset));
-                }
-                Outcome::Trimmed(first_offsets)
-            }
-            Command::ApplyRetention(points) => {
-                let limits = |id| self.topics.with_settings(id).map(|(_, settings)| settings.effective_retention());
-                let current = points.into_iter().filter(|(id, _, retention)| limits(*id) == Some(*retention));
-                let trims = current.map(|(id, offset, _)| (id, offset)).collect();
-                self.apply_command(Command::Trim(trims), entry)?
-            }
-            Command::ContinueAt {
-                partition,
-                offset,
-                expected_offset,
-                fencing_token,
-                mirror_claim,
-                source_clean_end,
-            } => {
-                self.topics_mut().continue_at(
-                    partition,
-                    offset,
-                    expected_offset,
-                    fencing_token,
-                    mirror_claim,
-                    source_clean_end,
-                )?;
-                self.deleted_end = entry.index.saturating_add(1);
-                Outcome::Nothing
-            }
-            Command::RegisterProducer { id } => {
-                Arc::make_mut(&mut self.producers).register(id, self.ages.counted_ms())?;
-                Outcome::Nothing
-            }
-            Command::ForgetProducers { before_ms } => {
-                Arc::make_mut(&mut self.producers).forget(before_ms);
-                Outcome::Nothing
-            }
-            Command::NewRun { run_id } => {
-                self.history.begin_run(run_id);
-                Outcome::Nothing
-            }
-            Command::CountTime { term, .. } if term != entry.term => Outcome::Nothing,
-            Command::CountTime { ms, .. } => {
-                self.ages.count(ms, self.aging_end());
-                Outcome::TimeCounted { ms }
-            }
-            Command::RaiseLevel { term, .. } if term != entry.term => Outcome::Nothing,
-            Command::RaiseLevel { level, .. } => {
-                let has_untracked_deletions =
-                    self.level < FeatureLevel::V0_3 && self.deleted_end.max(self.relocated_end) > 0;
-                self.level = level.max(self.level);
-                if has_untracked_deletions {
-                    self.note_deletion(entry);
-                }
-                Outcome::LevelRaised { level: self.level }
-            }
-            Command::Group { name, change } => {
-                let now = self.now();
-                Arc::make_mut(&mut self.groups).change(&name, change, &self.topics, now)?;
-                Outcome::Nothing
-            }
-            Command::ExpireGroups { idle_ms, without_offsets_ms } => {
-                Arc::make_mut(&mut self.groups).expire(self.ages.counted_ms(), idle_ms, without_offsets_ms);
-                Outcome::Nothing
-            }
-            Command::Relocate(relocation) => {
-                let relocated = self.topics_mut().relocate(&relocation, entry.index);
-                // A recent trim may have overtaken the copy. Otherwise it begins with a partly trimmed batch, which
-                // no erasure removes.
-                let has_trimmed_records = self.erasures.waiting.is_some()
-                    && self.topics.partition(relocation.partition).is_some_and(|it| relocation.from < it.first_offset);
-                if relocated.is_err() || relocation.compacted.is_some() || has_trimmed_records {
-                    self.note_deletion(entry);
-                }
-
-                let revision = relocated?;
-                self.relocated_end = entry.index.saturating_add(1);
-                self.relocated_bytes = self.relocated_bytes.saturating_add(relocation.bytes);
-                Outcome::Relocated {
-                    partition: relocation.partition,
-                    offsets: relocation.from..relocation.to,
-                    revision,
-                }
-            }
-            Command::Transaction { name, change } => {
-                Outcome::Transaction(self.change_transaction(&name, change, entry.index)?)
-            }
-            Command::ForgetTransactionalIds { producer_ids, seen_index } => {
-                Arc::make_mut(&mut self.transactions).forget(&producer_ids, seen_index);
-                Outcome::Nothing
-            }
-            Command::ResetTransactions => {
-                self.reset_transactions();
-                Outcome::Nothing
-            }
-            Command::Access(update) => {
-                self.access = Arc::new(self.access.updated(update)?);
-                Outcome::Nothing
-            }
-            Command::SetQuotas(changes) => {
-                self.quotas = Arc::new(self.quotas.updated(changes)?);
-                Outcome::Nothing
-            }
-            Command::SetTopicDefaults(changes) => {
-                self.topics_mut().set_defaults(changes);
-                Outcome::Nothing
-            }
-            Command::Erasure(change) => {
-                self.erasures.apply(change, entry.index, self.ages.counted_ms());
-                Outcome::Nothing
-            }
-            #[cfg(feature = "next_version")]
-            Command::Next => Outcome::Nothing,
-        })
     }
 
     /// Returns the table that tracks this producer's sequences: the transactional or the idempotent one.

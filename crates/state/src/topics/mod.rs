@@ -1,9 +1,11 @@
-//! The replicated state of all topics and partitions, and the rules for creating, changing, trimming and deleting them.
+//! The replicated state of all topics and partitions, and the rules for appending, trimming and relocating records.
 //!
-//! [`Topics`] also holds each partition's extents (where its relocated records are) and ranges (which of its offsets
-//! belong to open or aborted transactions).
+//! `lifecycle.rs` creates, changes and deletes topics. `ranges.rs` tracks which offsets belong to open or aborted
+//! transactions.
 
+mod lifecycle;
 pub(crate) mod partition;
+mod ranges;
 
 pub use partition::{
     BytePosition, DEFAULT_PARTITION, Isolation, NUMBER_MAX, PartitionId, PartitionState, Placement, TopicId,
@@ -17,12 +19,10 @@ use crate::codec;
 use crate::invariants::{BrokenInvariant, require};
 use crate::owners::{Holdings, Owner};
 use crate::refusal::{BadTopic, Refusal};
-use crate::settings::{ConfigKey, Configs, MirrorConditions, Settings, TimestampTypes, TopicChange};
-use crate::transactions::{TransactionEnding, TransactionRanges, TransactionStart};
+use crate::settings::{Settings, TimestampTypes};
+use crate::transactions::TransactionRanges;
 use imbl::OrdMap;
-use seedlog_records::check_topic_name;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most partitions of one topic. The description of a topic must fit into a message.
@@ -187,78 +187,6 @@ impl Topics {
         PartitionLocation { partition, extents, ranges: self.ranges.get(&partition).cloned() }
     }
 
-    /// `None` if the partition has neither an open nor an aborted transaction.
-    pub fn ranges_of(&self, id: PartitionId) -> Option<&TransactionRanges> {
-        self.ranges.get(&id).map(|ranges| &**ranges)
-    }
-
-    /// The partitions that have open or aborted transactions, sorted by id.
-    pub fn with_ranges(&self) -> impl Iterator<Item = (&PartitionState, &TransactionRanges)> {
-        self.ranges.iter().filter_map(|(id, ranges)| Some((self.partition(*id)?, &**ranges)))
-    }
-
-    /// The sum of [`TransactionRanges::len`].
-    pub fn range_count(&self) -> usize {
-        self.range_holdings.total()
-    }
-
-    /// Divides [`Topics::range_count`] among the topics.
-    pub(crate) fn range_holdings(&self) -> &Holdings {
-        &self.range_holdings
-    }
-
-    /// Notes the first batch of a transaction in a partition.
-    pub(crate) fn begin_transaction(&mut self, id: PartitionId, start: TransactionStart) {
-        self.change_ranges(id, |ranges| ranges.begin(start));
-    }
-
-    pub(crate) fn end_transaction(&mut self, id: PartitionId, producer_id: u64, ending: TransactionEnding) {
-        let Some(next_offset) = self.partition(id).map(|partition| partition.next_offset) else { return };
-        self.change_ranges(id, |ranges| match ending {
-            TransactionEnding::Commit => ranges.commit(producer_id),
-            TransactionEnding::Abort => ranges.abort(producer_id, next_offset),
-        });
-        if ending == TransactionEnding::Abort {
-            self.note_gap(id);
-        }
-    }
-
-    /// Records where each partition's open transactions begin, just before a restore or recovery aborts them.
-    pub(crate) fn note_reset(&mut self) {
-        for id in self.ranges.keys() {
-            let partition = &mut self.partitions[id];
-            partition.first_reset_offset = partition.first_reset_offset.or(partition.first_open_offset);
-        }
-    }
-
-    /// Records that readers may find offsets without a record before the partition's current end.
-    pub(crate) fn note_gap(&mut self, id: PartitionId) {
-        if let Some(partition) = self.partitions.get_mut(&id) {
-            partition.gaps_end = partition.next_offset;
-        }
-    }
-
-    /// Applies `change` to a partition's ranges, and updates the total range count and the partition's stable end.
-    fn change_ranges(&mut self, id: PartitionId, change: impl FnOnce(&mut TransactionRanges)) {
-        let ranges = Arc::make_mut(self.ranges.entry(id).or_default());
-        let old_count = ranges.len();
-        change(ranges);
-
-        if let Some(partition) = self.partitions.get_mut(&id) {
-            partition.first_open_offset = ranges.oldest_open().map(|start| start.first_offset);
-            self.range_holdings.replace(&Owner::Topic(partition.topic), old_count, ranges.len());
-        }
-        if ranges.is_empty() {
-            self.ranges.remove(&id);
-        }
-    }
-
-    fn drop_aborted_before(&mut self, id: PartitionId, offset: u64) {
-        if offset > 0 && self.ranges.contains_key(&id) {
-            self.change_ranges(id, |ranges| ranges.drop_aborted_before(offset));
-        }
-    }
-
     /// The number of extents of all partitions.
     pub fn extent_count(&self) -> usize {
         self.extent_count
@@ -298,7 +226,9 @@ impl Topics {
 
         let revision = partition.compaction.revision;
         self.set_extents(id, new);
-        self.drop_aborted_before(id, relocation.compacted.map_or(0, |compacted| compacted.aborted_end));
+        if let Some(compacted) = relocation.compacted {
+            self.drop_aborted_before(id, compacted.aborted_end);
+        }
         Ok(revision)
     }
 
@@ -306,134 +236,6 @@ impl Topics {
         self.extent_count += new.list.len();
         let old = if new.list.is_empty() { self.extents.remove(&id) } else { self.extents.insert(id, new.into()) };
         self.extent_count -= old.map_or(0, |old| old.list.len());
-    }
-
-    pub(crate) fn create(&mut self, name: &str, change: TopicChange) -> Result<TopicInfo, Refusal> {
-        check_topic_name(name).map_err(|_| BadTopic::Name)?;
-        if is_reserved(name) {
-            return Err(BadTopic::Reserved.into());
-        }
-        if self.find(name).is_some() {
-            return Err(Refusal::TopicExists);
-        }
-
-        let topic = Topic { name: name.into(), settings: self.new_topic_settings(), ..Topic::default() };
-        self.store(self.next_id, topic, change)
-    }
-
-    /// Sets the cluster's defaults. `None` removes one.
-    pub(crate) fn set_defaults(&mut self, changes: BTreeMap<ConfigKey, Option<String>>) {
-        let mut defaults = Configs::clone(&self.new_topic_settings().cluster_defaults);
-        for (key, value) in changes {
-            match value {
-                Some(value) => defaults.insert(key, value),
-                None => defaults.remove(&key),
-            };
-        }
-
-        let defaults = Arc::new(defaults);
-        for (_, topic) in self.by_id.iter_mut() {
-            topic.settings.cluster_defaults = defaults.clone();
-        }
-    }
-
-    /// Changes a topic's settings or partition count. `index` is the index of the entry with the change. `time_ms` is its
-    /// append time, or `None` below level 6, where a new timestamp type applies to all records.
-    pub(crate) fn set(
-        &mut self,
-        id: TopicId,
-        change: TopicChange,
-        index: u64,
-        time_ms: Option<u64>,
-    ) -> Result<TopicInfo, Refusal> {
-        if id == DEFAULT_PARTITION && change.partitions.is_some_and(|wanted| wanted != 1) {
-            return Err(BadTopic::Default.into());
-        }
-
-        let topic = self.get(id).ok_or(Refusal::UnknownTopic)?.clone();
-        let old_compaction = topic.settings.compaction();
-        let showed_append_time = topic.settings.shows_append_time();
-        let mut changed = self.store(id, topic, change)?;
-
-        if let Some(time_ms) = time_ms.filter(|_| changed.settings.shows_append_time() != showed_append_time) {
-            let with_records = changed.partitions.iter().filter(|partition| partition.kept_records() > 0);
-            let last_append_ms = with_records.map(|partition| partition.last_time_ms).max();
-            changed.settings.note_timestamp_switch(time_ms, last_append_ms);
-            self.by_id[&id].settings = changed.settings.clone();
-        }
-
-        // A pass that began with the old settings must remove no further record.
-        if changed.settings.compaction() != old_compaction {
-            for partition in &mut changed.partitions {
-                partition.compaction.revision = index;
-                self.partitions.insert(partition.id, *partition);
-            }
-        }
-        Ok(changed)
-    }
-
-    /// Stores `topic` with the change, and creates its new partitions. All checks come before the first effect.
-    fn store(&mut self, id: TopicId, mut topic: Topic, change: TopicChange) -> Result<TopicInfo, Refusal> {
-        if let Some(conditions) = change.mirror_conditions {
-            self.check_mirror_conditions(&topic, conditions)?;
-        }
-
-        let existing = topic.partitions.len() as u32;
-        let min = existing.max(1);
-        let wanted = change.partitions.unwrap_or(min);
-        if wanted < min {
-            return Err(BadTopic::TooFewPartitions { wanted, min }.into());
-        }
-        if wanted > TOPIC_PARTITIONS_MAX {
-            return Err(BadTopic::TooWide { wanted, max: TOPIC_PARTITIONS_MAX }.into());
-        }
-        let next_id = self.next_id.checked_add(wanted - existing).ok_or(BadTopic::NoIds)?;
-        topic.settings = topic.settings.changed(change)?;
-        if id == DEFAULT_PARTITION && topic.settings.cleanup().compacts {
-            return Err(BadTopic::DefaultCompacted.into());
-        }
-
-        let new_ids = self.next_id..next_id;
-        topic.partitions = topic.partitions.iter().copied().chain(new_ids.clone()).collect();
-        for new_id in new_ids {
-            self.partitions.insert(new_id, PartitionState { id: new_id, topic: id, ..PartitionState::default() });
-        }
-        self.next_id = next_id;
-        self.by_name.insert(topic.name.clone(), id);
-        self.by_id.insert(id, topic);
-        Ok(self.info(id).expect("the topic was just stored"))
-    }
-
-    fn check_mirror_conditions(&self, topic: &Topic, conditions: MirrorConditions) -> Result<(), Refusal> {
-        topic.settings.check_claim(conditions.claim)?;
-        topic.settings.fence.check(conditions.fencing_token)?;
-
-        let Some(expected) = conditions.end_offset_sum else { return Ok(()) };
-        let partitions = topic.partitions.iter().filter_map(|id| self.partition(*id));
-        let current = partitions.map(|partition| partition.next_offset).fold(0, u64::wrapping_add);
-        if expected != current {
-            return Err(Refusal::EndsMoved { expected, current });
-        }
-        Ok(())
-    }
-
-    /// Deletes a topic, and returns its last state.
-    pub(crate) fn delete(&mut self, id: TopicId) -> Result<TopicInfo, Refusal> {
-        if id == DEFAULT_PARTITION {
-            return Err(BadTopic::Default.into());
-        }
-
-        let deleted = self.info(id).ok_or(Refusal::UnknownTopic)?;
-        self.by_name.remove(&*deleted.name);
-        self.by_id.remove(&id);
-        for partition in &deleted.partitions {
-            self.partitions.remove(&partition.id);
-            self.set_extents(partition.id, Extents::default());
-            let range_count = self.ranges.remove(&partition.id).map_or(0, |ranges| ranges.len());
-            self.range_holdings.remove(&Owner::Topic(partition.topic), range_count);
-            self.kept_records -= partition.kept_records();
-        }
-        Ok(deleted)
     }
 
     /// Advances a partition past an appended batch. `bytes` is the length of the batch's frame.
@@ -479,6 +281,7 @@ impl Topics {
         let (partition, settings) = self.with_settings(id).ok_or(Refusal::UnknownTopic)?;
         let next = partition.next_offset;
         settings.check_writer(Some(mirror_claim), fencing_token)?;
+        // If the partition already ends at `offset`, this may be a retry, and the condition does not apply.
         if let Some(expected) = expected_offset
             && expected != next
             && offset != next
@@ -529,31 +332,35 @@ impl Topics {
 
     /// Validates topics that were decoded from a checkpoint.
     pub(crate) fn is_consistent(&self) -> bool {
-        let is_possible = |it: &PartitionState| {
-            let is_small =
-                it.next_offset.max(it.appended_bytes).max(it.kept_bytes / 2) <= NUMBER_MAX && it.id < self.next_id;
-            let oldest_open = self.ranges_of(it.id).and_then(TransactionRanges::oldest_open);
-            is_small
-                && it.first_offset <= it.next_offset
-                && it.compaction.clean_end <= it.next_offset
-                && it.first_open_offset == oldest_open.map(|start| start.first_offset)
+        let has_own_extents = |(id, extents): (&PartitionId, &Arc<Extents>)| {
+            self.partition(*id).is_some_and(|partition| extents.is_consistent(partition))
         };
-        let is_whole = |(id, topic): (&TopicId, &Topic)| {
-            let is_own = |own: &PartitionId| self.partition(*own).is_some_and(|it| it.topic == *id);
-            self.find(&topic.name) == Some(*id)
-                && topic.partitions.first() == Some(id)
-                && topic.partitions.is_sorted_by(|a, b| a < b)
-                && topic.partitions.iter().all(is_own)
-        };
-
         self.find(DEFAULT_TOPIC) == Some(DEFAULT_PARTITION)
             && self.by_name.len() == self.by_id.len()
             && self.partitions.iter().all(|(id, partition)| *id == partition.id)
-            && self.partitions().all(is_possible)
-            && self.by_id.iter().all(is_whole)
-            && self.extents.iter().all(|(id, it)| self.partition(*id).is_some_and(|own| it.is_consistent(own)))
+            && self.partitions().all(|partition| self.is_consistent_partition(partition))
+            && self.by_id.iter().all(|(id, topic)| self.is_consistent_topic(*id, topic))
+            && self.extents.iter().all(has_own_extents)
             && self.with_ranges().count() == self.ranges.len()
-            && self.with_ranges().all(|(own, ranges)| ranges.is_consistent(own.first_offset..own.next_offset))
+            && self.with_ranges().all(|(it, ranges)| ranges.is_consistent(it.first_offset..it.next_offset))
             && self.iter().map(|topic| topic.partitions.len()).sum::<usize>() == self.partitions.len()
+    }
+
+    fn is_consistent_partition(&self, partition: &PartitionState) -> bool {
+        let largest_number = partition.next_offset.max(partition.appended_bytes).max(partition.kept_bytes / 2);
+        let oldest_open = self.ranges_of(partition.id).and_then(TransactionRanges::oldest_open);
+        largest_number <= NUMBER_MAX
+            && partition.id < self.next_id
+            && partition.first_offset <= partition.next_offset
+            && partition.compaction.clean_end <= partition.next_offset
+            && partition.first_open_offset == oldest_open.map(|start| start.first_offset)
+    }
+
+    fn is_consistent_topic(&self, id: TopicId, topic: &Topic) -> bool {
+        let is_of_topic = |partition: &PartitionId| self.partition(*partition).is_some_and(|it| it.topic == id);
+        self.find(&topic.name) == Some(id)
+            && topic.partitions.first() == Some(&id)
+            && topic.partitions.is_sorted_by(|a, b| a < b)
+            && topic.partitions.iter().all(is_of_topic)
     }
 }

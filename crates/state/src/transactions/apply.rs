@@ -36,7 +36,7 @@ impl State {
                 self.add_offsets(name, producer, turn, offsets, index)?
             }
             TransactionChange::End { producer, turn, ending } => self.end_transaction(name, producer, turn, ending)?,
-            TransactionChange::Expire { index } => self.expire_transaction(name, index)?,
+            TransactionChange::Expire { index: begin_index } => self.expire_transaction(name, begin_index)?,
         };
 
         changed.changed_index = index;
@@ -74,7 +74,10 @@ impl State {
         if is_previous && old.producer.epoch <= EPOCH_MAX {
             return Ok(old);
         }
-        if let Some(named) = named.filter(|named| !is_previous && *named != old.producer) {
+        if let Some(named) = named
+            && !is_previous
+            && named != old.producer
+        {
             return Err(BadTransaction::Fenced { epoch: named.epoch, current: old.producer.epoch }.into());
         }
 
@@ -156,10 +159,12 @@ impl State {
         Ok(id_state)
     }
 
-    fn expire_transaction(&mut self, name: &str, index: u64) -> Result<TransactionalProducer, Refusal> {
-        let old = self.transactions.get(name).cloned();
-        let old = old.filter(|old| old.open().is_some_and(|open| open.index == index));
-        let old = old.ok_or(BadTransaction::NotOpen)?;
+    /// Aborts the transaction that the entry `begin_index` began, if it is still open.
+    fn expire_transaction(&mut self, name: &str, begin_index: u64) -> Result<TransactionalProducer, Refusal> {
+        let old = match self.transactions.get(name) {
+            Some(old) if old.open().is_some_and(|open| open.index == begin_index) => old.clone(),
+            _ => return Err(BadTransaction::NotOpen.into()),
+        };
 
         self.close_open_transaction(&old, TransactionEnding::Abort);
         Ok(TransactionalProducer {

@@ -33,7 +33,7 @@ const GROUP_BYTES: usize = 8;
 pub struct Transactions {
     #[serde(with = "codec::map")]
     by_name: OrdMap<Arc<str>, Arc<TransactionalProducer>>,
-    /// The last batches of each id in its current epoch.
+    /// The last batches of each id in its current epoch. They go with their id, so their time of activity is always 0.
     sequences: Producers,
     // The following fields are derived from the others.
     #[serde(skip)]
@@ -160,7 +160,7 @@ impl Transactions {
     }
 
     /// The bytes that a change would add.
-    pub(crate) fn growth(&self, name: &str, change: &TransactionChange) -> usize {
+    pub(crate) fn growth_bytes(&self, name: &str, change: &TransactionChange) -> usize {
         match (self.get(name), change) {
             (None, TransactionChange::Init { .. }) => ID_BYTES + name.len() + PRODUCER_BYTES,
             (Some(_), TransactionChange::Offsets { offsets, .. }) => GROUP_BYTES + offsets.group.len(),
