@@ -5,7 +5,7 @@
 
 use crate::error::ReadError;
 use crate::reader::Reader;
-use crate::segments::try_partition_point;
+use crate::segment_table::try_partition_point;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::PartitionState;
 use std::ops::Range;

@@ -9,7 +9,7 @@ use crate::repair::synced_to;
 use crate::segment::files::{StoreMetadata, read_state, read_store_metadata, unreadable_state_error};
 use crate::segment::name::{parse_name, path};
 use crate::segment::scan::{StoreScan, read_store, scan};
-use crate::segments::SegmentInfo;
+use crate::segment_table::SegmentInfo;
 use bytes::Bytes;
 use derive_more::Display;
 use seedlog_runtime::disk::Disk;
@@ -163,9 +163,9 @@ impl LogFiles {
             first = first.min(after.saturating_sub(1));
         }
 
-        let mut kept = 0;
+        let mut replay_start = 0;
         loop {
-            let mut checked = self.check_from(disk, dir, first, kept)?;
+            let mut checked = self.check_from(disk, dir, first, replay_start)?;
 
             // After the checks, recovery reads the last committed entry and applies the entries after it. Damage there
             // must be found now, while nothing is changed yet. If the state of the next segment names the committed
@@ -180,96 +180,77 @@ impl LogFiles {
                 return Ok(checked);
             }
 
+            // Check again, with this segment scanned and its checkpoint kept.
             first = first.min(at);
-            kept = at;
+            replay_start = at;
         }
     }
 
-    /// Which segments to scan: those from the number `first` on, and each one after which the state must be computed.
+    /// For each segment, whether to scan it: those from the number `first` on, and each one from which the state of the
+    /// next segment must be computed.
     fn to_scan(&self, disk: &dyn Disk, dir: &Path, first: usize) -> Vec<bool> {
-        let mut scanned = vec![true; self.segments.len()];
-        let mut state_follows = true;
+        let mut to_scan = vec![true; self.segments.len()];
+        let mut next_has_state = true;
         for (at, segment) in self.segments.iter().enumerate().take(first + 1).rev() {
-            scanned[at] = at >= first || !state_follows;
-            state_follows = segment.has_state && (!scanned[at] || segment.state_uncached(disk, dir).is_some());
+            to_scan[at] = at >= first || !next_has_state;
+            // Only a scan needs the state to be sound.
+            next_has_state = segment.has_state && (!to_scan[at] || segment.state_uncached(disk, dir).is_some());
         }
-        scanned
+        to_scan
     }
 
-    /// Checks the log, scanning at least the segments from number `first_scanned` on. Because a checkpoint can take
-    /// many MiB, the result includes only those of the first segment, the last two, and segment number `kept`.
+    /// Checks the log, scanning at least the segments from number `first_scanned` on.
     fn check_from(
         &self,
         disk: &dyn Disk,
         dir: &Path,
         first_scanned: usize,
-        kept: usize,
+        replay_start: usize,
     ) -> Result<CheckedLog, OpenError> {
         let to_scan = self.to_scan(disk, dir, first_scanned);
         let mut segments: Vec<CheckedSegment> = Vec::new();
-        let mut before = self.before_first(disk, dir);
+        let mut after_previous = self.before_first(disk, dir);
         let mut committed = None;
         let mut tail_bytes = Bytes::new();
         for (at, segment) in self.segments.iter().enumerate() {
-            let first_index = segment.first_index();
-            let store = path(dir, first_index, "store");
-            if let Some(old) = at.checked_sub(2)
-                && old != 0
-                && old != kept
-            {
-                segments[old].before = None;
-            }
+            forget_old_checkpoint(&mut segments, replay_start);
 
-            let computed = before.take();
-            let is_needed = at == 0 || to_scan[at] || computed.is_some();
-            let state = if is_needed { segment.state_uncached(disk, dir) } else { None };
-            if let (Some(state), Some(computed)) = (&state, &computed)
-                && state != computed
-            {
+            let first_index = segment.first_index();
+            let computed = after_previous.take();
+            let needs_state = at == 0 || to_scan[at] || computed.is_some();
+            let stored = if needs_state { segment.state_uncached(disk, dir) } else { None };
+            if stored.is_some() && computed.is_some() && stored != computed {
                 let path = path(dir, first_index, "state");
                 return Err(OpenError::DamagedFile { path, what: "it does not match the entries before it" });
             }
-            let state_missing = is_needed && state.is_none();
+            let state_missing = needs_state && stored.is_none();
             // Only the first segment of a log that was never purged can lack both. Its state is the empty one.
-            let state_before = computed.or(state).or((at == 0).then(Checkpoint::default));
+            let before = computed.or(stored).or((at == 0).then(Checkpoint::default));
 
-            let next = self.segments.get(at + 1).map(|next| next.first_index());
-            let StoreMetadata { header, bytes: length, .. } = segment.store;
-            let info = SegmentInfo::new(first_index, header.salt, length);
-            let scanned = if to_scan[at] {
+            let next_first_index = self.segments.get(at + 1).map(SegmentFiles::first_index);
+            let mut scanned = None;
+            if to_scan[at] {
+                let store = path(dir, first_index, "store");
                 let bytes = read_store(disk, &store)?;
-                let state_before = state_before.as_ref().ok_or_else(|| unreadable_state_error(dir, first_index))?;
-                let mut scan = scan(&bytes, header.salt, state_before, None);
-                // The scan stops at the first entry that this version does not know.
-                OpenError::check_level(&store, scan.after.state.level)?;
-                if let Some(damage) = scan.damage(&store, next) {
-                    return Err(OpenError::Damaged(damage));
-                }
+                let before = before.as_ref().ok_or_else(|| unreadable_state_error(dir, first_index))?;
+                let mut scan = scan(&bytes, segment.store.header.salt, before, None);
+                check_scan(&scan, &store, next_first_index)?;
                 committed = committed.max(scan.committed);
-                match next {
-                    Some(_) => before = Some(std::mem::take(&mut scan.after)),
+                match next_first_index {
+                    Some(_) => after_previous = Some(std::mem::take(&mut scan.after)),
                     None => tail_bytes = bytes,
                 }
-                Some(scan)
-            } else {
-                None
-            };
+                scanned = Some(scan);
+            }
 
             segments.push(CheckedSegment {
-                info,
+                info: SegmentInfo::new(first_index, segment.store.header.salt, segment.store.bytes),
                 state_missing,
-                before: state_before,
-                entries_if_closed: next.map(|next| (next - first_index) as u32),
+                before,
+                entries_if_closed: next_first_index.map(|next| (next - first_index) as u32),
                 scanned,
             });
-
-            if let Some(old) = at.checked_sub(SCANNED_SEGMENTS_MAX)
-                && old > 0
-                && Some(segments[old + 1].info.first_index) <= committed
-            {
-                // The segment is sound and committed. Its index stays as it is, because each read checks the index.
-                segments[old].scanned = None;
-            }
+            forget_old_scan(&mut segments, committed);
         }
 
         // Only committed entries are purged.
@@ -295,6 +276,37 @@ impl LogFiles {
             first = at;
         }
         first
+    }
+}
+
+fn check_scan(scan: &StoreScan, store: &Path, next_first_index: Option<u64>) -> Result<(), OpenError> {
+    // The scan stops at the first entry that this version does not know.
+    OpenError::check_level(store, scan.after.state.level)?;
+    match scan.damage(store, next_first_index) {
+        Some(damage) => Err(OpenError::Damaged(damage)),
+        None => Ok(()),
+    }
+}
+
+/// Runs before each further segment is checked. A checkpoint can take many MiB, so only those of the first segment, the
+/// last two, and the one with the number `replay_start` stay.
+fn forget_old_checkpoint(segments: &mut [CheckedSegment], replay_start: usize) {
+    if let Some(old) = segments.len().checked_sub(2)
+        && old != 0
+        && old != replay_start
+    {
+        segments[old].before = None;
+    }
+}
+
+/// Drops the scan of the segment before the newest [`SCANNED_SEGMENTS_MAX`], if it is committed. Recovery then leaves
+/// its index as it is, which is safe because each read checks the index.
+fn forget_old_scan(segments: &mut [CheckedSegment], committed: Option<u64>) {
+    if let Some(old) = segments.len().checked_sub(SCANNED_SEGMENTS_MAX + 1)
+        && old != 0
+        && Some(segments[old + 1].info.first_index) <= committed
+    {
+        segments[old].scanned = None;
     }
 }
 

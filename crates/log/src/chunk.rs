@@ -20,6 +20,12 @@ pub(crate) struct ChunkReader {
     bytes: Bytes,
 }
 
+/// What an index row leads to.
+enum RowTarget {
+    Frame(Frame),
+    BadBytes { what: &'static str },
+}
+
 impl ChunkReader {
     pub const BYTES_MIN: usize = 4 << 10;
     const BYTES_MAX: Threshold = Threshold::new(1 << 20, "small_file_blocks", Self::BYTES_MIN);
@@ -51,16 +57,16 @@ impl ChunkReader {
     ) -> Result<Frame, ReadError> {
         let row = (index - segment.first_index) as u32;
         let fault = match self.try_read_frame(segment, row, index, end_index, bytes_hint)? {
-            Ok(frame) => return Ok(frame),
-            Err(fault) => fault,
+            RowTarget::Frame(frame) => return Ok(frame),
+            RowTarget::BadBytes { what } => what,
         };
 
         // Either the index row or the store is wrong. Rebuild the rows from the store and try again.
         segments.correct_rows(segment)?;
         self.bytes = Bytes::new();
         match self.try_read_frame(segment, row, index, end_index, bytes_hint)? {
-            Ok(frame) => Ok(frame),
-            Err(_) => Err(ReadError::Damaged(Damage {
+            RowTarget::Frame(frame) => Ok(frame),
+            RowTarget::BadBytes { .. } => Err(ReadError::Damaged(Damage {
                 file: segment.store_path.clone(),
                 position: segment.index.get(row).position,
                 what: fault,
@@ -89,7 +95,6 @@ impl ChunkReader {
         length
     }
 
-    /// The inner error says what is wrong with the bytes that the index row points to.
     fn try_read_frame(
         &mut self,
         segment: &Segment,
@@ -97,9 +102,10 @@ impl ChunkReader {
         index: u64,
         end_index: u64,
         bytes_hint: usize,
-    ) -> Result<Result<Frame, &'static str>, ReadError> {
+    ) -> Result<RowTarget, ReadError> {
         let position = segment.index.get(row).position;
         let mut wanted = Self::read_length(segment, row, position, end_index, bytes_hint);
+        let bad_bytes = |what| Ok(RowTarget::BadBytes { what });
 
         loop {
             let held = position.checked_sub(self.position).filter(|at| *at < self.bytes.len() as u64);
@@ -108,18 +114,18 @@ impl ChunkReader {
                 None => Err(FrameFault::Short(FRAME_HEADER_BYTES)),
             };
             match decoded {
-                Ok(frame) if frame.header.id.index == index => return Ok(Ok(frame)),
-                Ok(_) => return Ok(Err("an index row leads to another entry")),
-                Err(FrameFault::Header) => return Ok(Err("a frame header fails its checksum")),
-                Err(FrameFault::Payload) => return Ok(Err("a payload fails its checksum")),
+                Ok(frame) if frame.header.id.index == index => return Ok(RowTarget::Frame(frame)),
+                Ok(_) => return bad_bytes("an index row leads to another entry"),
+                Err(FrameFault::Header) => return bad_bytes("a frame header fails its checksum"),
+                Err(FrameFault::Payload) => return bad_bytes("a payload fails its checksum"),
                 Err(FrameFault::Short(needed)) => {
                     if held == Some(0) && self.bytes.len() >= wanted && wanted >= needed {
-                        return Ok(Err("the file ends inside a frame"));
+                        return bad_bytes("the file ends inside a frame");
                     }
                     wanted = wanted.max(needed);
                     self.read(segment, position, wanted)?;
                     if self.bytes.len() < needed {
-                        return Ok(Err("the file ends inside a frame"));
+                        return bad_bytes("the file ends inside a frame");
                     }
                 }
             }

@@ -9,7 +9,7 @@ use crate::error::ReadError;
 use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::format::{Frame, FrameHeader};
-use crate::segments::{SegmentTable, try_partition_point};
+use crate::segment_table::{SegmentTable, try_partition_point};
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::PartitionId;
 use std::ops::Range;

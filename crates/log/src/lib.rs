@@ -37,6 +37,7 @@ mod relocated;
 mod repair;
 mod retention;
 mod segment;
+mod segment_table;
 mod segments;
 mod state_limits;
 mod stored_batch;

@@ -13,7 +13,8 @@ use crate::repair::damaged_from;
 use crate::segment::files::{Segment, mark_closed, read_state_again, unreadable_state_error, write_state};
 use crate::segment::name::path;
 use crate::segment::scan::{StoreScan, read_store, scan};
-use crate::segments::{SegmentInfo, SegmentTable, Segments};
+use crate::segment_table::{SegmentInfo, SegmentTable};
+use crate::segments::Segments;
 use crate::writer::Writer;
 use bytes::Bytes;
 use seedlog_runtime::disk::Disk;
@@ -177,9 +178,9 @@ impl CheckedLog {
             start_write: DeferredWrite::default(),
             next_batch,
             synced: last.map(|last| last.index),
-            synced_to: None,
+            synced_to_file: None,
             committed,
-            dirty: false,
+            needs_sync: false,
             needs_seal: last.is_some(),
             failed: None,
         };

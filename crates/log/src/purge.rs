@@ -10,7 +10,7 @@ use crate::error::{OpenError, WriteError};
 use crate::reader::Reader;
 use crate::segment::files::Segment;
 use crate::segment::name::{parse_name, path};
-use crate::segments::SegmentInfo;
+use crate::segment_table::SegmentInfo;
 use crate::writer::{Writer, io_error_at};
 use seedlog_runtime::disk::{Disk, File};
 use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
@@ -215,7 +215,7 @@ impl Writer {
     /// If the last batch is not synced.
     pub fn install(&mut self, checkpoint: &Checkpoint) -> Result<PurgedFiles, WriteError> {
         self.check_not_failed()?;
-        assert!(!self.dirty, "installed before the batch was synced");
+        assert!(!self.needs_sync, "installed before the batch was synced");
 
         self.run_guarded(|writer| {
             let first_index = checkpoint.next_index();
@@ -229,7 +229,7 @@ impl Writer {
 
             let segments = writer.segments.clone();
             let _files = segments.lock_files();
-            writer.synced_to = None;
+            writer.synced_to_file = None;
             let (segment, purged) = start_after(&writer.disk, &writer.dir, checkpoint, &writer.config)
                 .map_err(io_error_at("install the snapshot in", &writer.dir))?;
 

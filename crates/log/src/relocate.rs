@@ -31,6 +31,15 @@ pub const EXTENT_OVERHEAD_BYTES: u64 = 384;
 /// The size limit for a [`LiveRange`] that absorbs an existing extent. It must fit into a single relocation.
 pub const MERGED_BYTES_MAX: u64 = 64 << 10;
 
+/// How [`Reader::bytes_before_offset`] finds the lengths of frames.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Precision {
+    /// From their headers.
+    Exact,
+    /// From the index, which saves reads but also counts the headers of write batches.
+    Estimated,
+}
+
 /// The live and the dead bytes of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SpaceUsage {
@@ -99,29 +108,31 @@ struct LiveRangeCollector<'a> {
 impl LiveRangeCollector<'_> {
     /// `end` is the partition's end after the oldest segment. `trimmed_bytes` is the position of its trim point.
     fn add(&mut self, partition: &PartitionState, end: PartitionEnd, trimmed_bytes: BytePosition) {
+        // The records that are "in place" are still in the entries that appended them. They follow the last extent.
         let extents = self.topics.extents_of(partition.id);
         let spans = || extents.into_iter().flat_map(Extents::spans);
         let in_place_offsets =
             self.topics.first_unrelocated_offset(partition)..end.next_offset.min(partition.next_offset);
         let in_place_bytes = extents.map_or(0, |extents| extents.end_bytes)..end.appended_bytes.cast_signed();
 
+        // A small last extent moves with the records in place, even if it is in a later segment.
         let is_in_oldest =
             |span: &ExtentSpan<'_>| self.oldest_segment_end_index.is_none_or(|end| span.extent.index() < end);
-        let merges = |span: &ExtentSpan<'_>| {
+        let is_small_and_last = |span: &ExtentSpan<'_>| {
             let is_last = span.offsets.end == in_place_offsets.start && !in_place_offsets.is_empty();
             is_last && bytes_between(span.bytes.start..in_place_bytes.end) < self.merged_bytes_max
         };
-        let merged_span = spans().find(|span| !is_in_oldest(span) && merges(span));
+        let merged_span = spans().find(|span| !is_in_oldest(span) && is_small_and_last(span));
         let merged = merged_span.map_or(0..0, |span| span.offsets);
 
-        let relocated = spans().filter(|span| is_in_oldest(span) || span.offsets == merged);
-        let ranges = relocated.map(|span| (span.offsets, span.bytes)).chain([(in_place_offsets, in_place_bytes)]);
-        for (offsets, bytes) in ranges {
+        let moved_spans = spans().filter(|span| is_in_oldest(span) || span.offsets == merged);
+        let moved = moved_spans.map(|span| (span.offsets, span.bytes)).chain([(in_place_offsets, in_place_bytes)]);
+        for (offsets, positions) in moved {
             if offsets.is_empty() {
                 continue;
             }
 
-            let live_bytes = bytes_between(bytes.start.max(trimmed_bytes)..bytes.end);
+            let live_bytes = bytes_between(positions.start.max(trimmed_bytes)..positions.end);
             let bytes = live_bytes.saturating_add(EXTENT_OVERHEAD_BYTES);
             match self.live_ranges.last_mut() {
                 Some(last) if last.partition == partition.id && last.offsets.end == offsets.start => {
@@ -130,12 +141,8 @@ impl LiveRangeCollector<'_> {
                 }
                 _ => {
                     let offsets = offsets.start.max(partition.first_offset)..offsets.end;
-                    self.live_ranges.push(LiveRange {
-                        partition: partition.id,
-                        offsets,
-                        bytes,
-                        merged: merged.clone(),
-                    });
+                    let merged = merged.clone();
+                    self.live_ranges.push(LiveRange { partition: partition.id, offsets, bytes, merged });
                 }
             }
         }
@@ -171,14 +178,16 @@ impl Reader {
         trimmed: &mut TrimmedBytes,
     ) -> Result<SpaceUsage, ReadError> {
         let with_records = topics.partitions().filter(|partition| partition.kept_records() > 0);
-        let (oldest_segment_end_index, after_oldest, log_bytes) = self.segments.with_table(|table| {
-            let end = table.segments[..table.count_begun_by(index)].get(1).map(|second| second.first_index);
-            let after_oldest = with_records.clone().map(|partition| match end {
-                Some(_) => self.segments.end_before(table, 1, partition.id),
-                None => Ok(OffsetTable::of(topics).row(partition)),
-            });
-            let after_oldest = after_oldest.collect::<Result<Vec<_>, _>>()?;
-            Ok((end, after_oldest, self.bytes_before(index)))
+        let (oldest_segment_end_index, ends_after_oldest, log_bytes) = self.segments.with_table(|table| {
+            let second_segment = table.segments[..table.count_begun_by(index)].get(1);
+            let mut ends = Vec::new();
+            for partition in with_records.clone() {
+                ends.push(match second_segment {
+                    Some(_) => self.segments.end_before(table, 1, partition.id)?,
+                    None => OffsetTable::of(topics).row(partition),
+                });
+            }
+            Ok((second_segment.map(|second| second.first_index), ends, self.bytes_before(index)))
         })?;
         trimmed.0.retain(|id, known| topics.partition(*id).is_some_and(|now| known.is_current(now)));
 
@@ -188,28 +197,28 @@ impl Reader {
             extents if extents > extents_max / 2 => MERGED_BYTES_MAX / 16,
             _ => 0,
         };
-        let mut builder =
+        let mut collector =
             LiveRangeCollector { topics, oldest_segment_end_index, merged_bytes_max, live_ranges: Vec::new() };
 
         let mut live_bytes = topics.extent_count() as u64 * EXTENT_OVERHEAD_BYTES;
-        for (partition, end) in with_records.zip(after_oldest) {
+        for (partition, end) in with_records.zip(ends_after_oldest) {
             let &PartitionState { id, first_offset, .. } = partition;
             let trimmed_bytes = match trimmed.0.get(&id) {
                 Some(known) => known.bytes_before,
-                None => self.bytes_before_offset(&topics.location(id), first_offset, false)?,
+                None => self.bytes_before_offset(&topics.location(id), first_offset, Precision::Estimated)?,
             };
             let revision = partition.compaction.revision;
             trimmed.0.insert(id, TrimPoint { first_offset, revision, bytes_before: trimmed_bytes });
 
             live_bytes = live_bytes.saturating_add(partition.bytes_after(trimmed_bytes));
-            builder.add(partition, end, trimmed_bytes);
+            collector.add(partition, end, trimmed_bytes);
         }
 
         Ok(SpaceUsage {
             live_bytes,
             dead_bytes: log_bytes.saturating_sub(live_bytes),
             oldest_segment_end_index,
-            live_ranges: builder.live_ranges,
+            live_ranges: collector.live_ranges,
         })
     }
 
@@ -228,7 +237,7 @@ impl Reader {
         let adjacent = earlier.filter(|earlier| earlier.partition == partition && earlier.to == offsets.start);
         let bytes_before = match adjacent {
             Some(earlier) => earlier.bytes_before.saturating_add_unsigned(earlier.bytes),
-            None => self.bytes_before_offset(&topics.location(partition), offsets.start, true)?,
+            None => self.bytes_before_offset(&topics.location(partition), offsets.start, Precision::Exact)?,
         };
 
         let frames = self.record_frames(&topics.location(partition), offsets, bytes_max, usize::MAX)?;
@@ -247,18 +256,17 @@ impl Reader {
         Ok((Relocation { revision, ..relocation }, body))
     }
 
-    /// The byte position, within its partition, of the frame that holds `offset`. Unless `is_exact` is set, frame
-    /// lengths are estimated from the index, which saves reads but also counts the headers of write batches.
+    /// The byte position, within its partition, of the frame that holds `offset`.
     pub(crate) fn bytes_before_offset(
         &self,
         location: &PartitionLocation,
         offset: u64,
-        is_exact: bool,
+        precision: Precision,
     ) -> Result<BytePosition, ReadError> {
         let partition = location.partition;
         if let Some(extents) = &location.extents {
             if let Some((extent, _)) = extents.find(offset) {
-                return self.bytes_before_relocated(partition, extent, offset, is_exact);
+                return self.bytes_before_relocated(partition, extent, offset, precision);
             }
             if offset == extents.end_offset {
                 return Ok(extents.end_bytes);
@@ -277,6 +285,7 @@ impl Reader {
 
         let mut earlier_rows = segment.rows_of(partition);
         earlier_rows.retain(|earlier| *earlier < row);
+        let is_exact = precision == Precision::Exact;
         if is_exact {
             let positions = earlier_rows.iter().map(|row| segment.index.get(*row).position);
             prefetch(&segment, positions.map(|position| position..position + FRAME_HEADER_BYTES as u64));

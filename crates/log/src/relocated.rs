@@ -7,6 +7,7 @@
 use crate::chunk::{ChunkReader, has_record, missing_record_error};
 use crate::error::ReadError;
 use crate::reader::Reader;
+use crate::relocate::Precision;
 use crate::segment::files::Segment;
 use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader};
 use bytes::Bytes;
@@ -40,26 +41,28 @@ impl Reader {
 
     /// The byte position, within its partition, of the relocated frame that holds `offset`.
     ///
-    /// The result is reliable only if `is_checked` is set and the whole entry is sound. Damage yields an estimate
-    /// instead of an error, because it may lie in deleted records and must not block the relocation of the others.
+    /// The result is reliable only with [`Precision::Exact`], and if the whole entry is sound. Damage yields an
+    /// estimate instead of an error, because it may lie in deleted records and must not block the relocation of the
+    /// others.
     pub(crate) fn bytes_before_relocated(
         &self,
         partition: PartitionId,
         extent: Extent,
         offset: u64,
-        is_checked: bool,
+        precision: Precision,
     ) -> Result<BytePosition, ReadError> {
         if offset == extent.first_offset {
             return Ok(extent.bytes_before);
         }
 
         let possible = extent.bytes_before..=extent.bytes_before.saturating_add(RELOCATION_BYTES_MAX as i64);
-        let bytes_max = if is_checked { None } else { Some(0) };
+        let is_exact = precision == Precision::Exact;
+        let bytes_max = if is_exact { None } else { Some(0) };
         let found = self.read_extent(partition, extent, offset..offset + 1, bytes_max);
         match found.map(|found| found.bytes_before.saturating_add(extent.shift)) {
-            Ok(position) if is_checked || possible.contains(&position) => Ok(position),
+            Ok(position) if is_exact || possible.contains(&position) => Ok(position),
             Err(error) if error.damaged_index().is_none() => Err(error),
-            Err(_) if is_checked => self.bytes_before_relocated(partition, extent, offset, false),
+            Err(_) if is_exact => self.bytes_before_relocated(partition, extent, offset, Precision::Estimated),
             _ => Ok(extent.bytes_before),
         }
     }

@@ -7,7 +7,7 @@
 use crate::error::ReadError;
 use crate::offset_table::row::PartitionEnd;
 use crate::reader::Reader;
-use crate::segments::try_partition_point;
+use crate::segment_table::try_partition_point;
 use seedlog_state::checkpoint::LazyCheckpoint;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::{BytePosition, PartitionState, Topics};

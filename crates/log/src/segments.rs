@@ -1,13 +1,12 @@
-//! The list of the log's segments, shared by the writer and all readers.
+//! The segments of a log in use, shared by the writer and all readers.
 //!
-//! The [`SegmentTable`] is copied on write, so a reader works with a snapshot and retries if a purge, truncation or
-//! repair has made it stale. The number of a segment (`at`) is its position in that snapshot. Closed segments are
-//! opened on demand, and only the most recently used ones stay open.
+//! A reader works with a snapshot of the [`SegmentTable`], and retries if a purge, truncation or repair has made it
+//! stale. Closed segments are opened on demand, and only the most recently used ones stay open.
 
 use crate::config::Config;
 use crate::deferred::DeferredWrite;
 use crate::error::{Damage, ReadError, WriteError};
-use crate::offset_table::lookup::{OffsetTables, SegmentKey};
+use crate::offset_table::lookup::OffsetTables;
 use crate::offset_table::row::{OffsetTable, PartitionEnd};
 use crate::segment::files::{Segment, read_state, read_state_lazily};
 use crate::segment::index::ROW_BYTES;
@@ -15,126 +14,37 @@ use crate::segment::name::path;
 use crate::segment::partition_rows::SORTED_ROW_BYTES;
 use crate::segment::scan::{StoreScan, scan_file};
 use crate::segment::window::FailedRead;
+use crate::segment_table::{SegmentInfo, SegmentTable};
 use seedlog_runtime::disk::{Disk, OpenMode};
 use seedlog_runtime::{Mutex, RwLock};
 use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::topics::PartitionId;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard};
 
-/// What the log keeps in memory of each segment.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct SegmentInfo {
-    pub first_index: u64,
-    /// Part of the checksums in the store.
-    pub salt: u64,
-    /// Length of the store. Only closed segments have a fixed length.
-    pub bytes: u64,
-    /// Changes when the files of the segment are replaced.
-    version: u64,
-}
-
-impl SegmentInfo {
-    pub fn new(first_index: u64, salt: u64, bytes: u64) -> SegmentInfo {
-        SegmentInfo { first_index, salt, bytes, version: 0 }
-    }
-
-    fn key(&self) -> SegmentKey {
-        SegmentKey { first_index: self.first_index, version: self.version }
-    }
-
-    /// The segment that starts after `before`.
-    pub fn after(before: &Checkpoint, salt: u64) -> SegmentInfo {
-        SegmentInfo::new(before.next_index(), salt, 0)
-    }
-}
-
-#[derive(Clone)]
-pub(crate) struct SegmentTable {
-    /// The segments in log order, without gaps. There is always at least one. The writer appends to the last one.
-    pub segments: Vec<SegmentInfo>,
-    pub active: Arc<Segment>,
-    /// The checkpoint before the log's first entry.
-    pub first: LazyCheckpoint,
-    last_version: u64,
-}
-
-impl SegmentTable {
-    pub fn new(first: Checkpoint, segments: Vec<SegmentInfo>, active: Arc<Segment>) -> SegmentTable {
-        SegmentTable { segments, active, first: first.into(), last_version: 0 }
-    }
-
-    pub fn first_index(&self) -> u64 {
-        self.segments[0].first_index
-    }
-
-    /// Index after the last entry of the log.
-    pub fn next_index(&self) -> u64 {
-        self.active.next_index()
-    }
-
-    /// Index after the last entry of the segment with the number `at`.
-    pub fn end_of(&self, at: usize) -> u64 {
-        self.segments.get(at + 1).map_or_else(|| self.next_index(), |next| next.first_index)
-    }
-
-    /// The number of the segment that contains the entry `index`, or of the last one. `None` if the entry is purged.
-    pub fn find(&self, index: u64) -> Option<usize> {
-        self.segments.partition_point(|segment| segment.first_index <= index).checked_sub(1)
-    }
-
-    /// Counts the segments that begin at or before the entry `index + 1`. Their checkpoints depend only on the entries
-    /// up to `index`.
-    pub fn count_begun_by(&self, index: u64) -> usize {
-        self.find(index.saturating_add(1)).map_or(0, |at| at + 1)
-    }
-
-    /// The number of the segment, if the log still has the same files of it.
-    pub fn position(&self, segment: &SegmentInfo) -> Option<usize> {
-        let at = self.find(segment.first_index)?;
-        (self.segments[at].key() == segment.key()).then_some(at)
-    }
-
-    /// Replaces the segment with the number `at` and all later ones.
-    pub fn replace_from(&mut self, at: usize, segment: SegmentInfo, active: &Arc<Segment>) {
-        let first_index = segment.first_index;
-        assert_eq!(first_index, active.first_index, "the open files belong to another segment");
-        let previous = self.segments[..at].last().map(|previous| previous.first_index);
-        assert!(previous < Some(first_index), "segment {first_index} cannot follow segment {previous:?}");
-
-        self.segments.truncate(at);
-        self.segments.push(segment);
-        self.bump_version(at);
-        self.active = active.clone();
-    }
-
-    /// Notes that the files of a segment have changed, so that no read uses the files that were open before.
-    pub fn bump_version(&mut self, at: usize) {
-        self.last_version += 1;
-        self.segments[at].version = self.last_version;
-    }
-}
-
-/// The segments of a log in use. Its readers and its writer share them.
 pub(crate) struct Segments {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     table: RwLock<Arc<SegmentTable>>,
     /// Closed segments with open files. The last one was used last.
-    open: Mutex<Vec<(SegmentInfo, Arc<Segment>)>>,
-    open_max: usize,
+    open_segments: Mutex<Vec<OpenSegment>>,
+    open_segments_max: usize,
     /// The limit for the total size of the open segments' indexes.
     open_bytes_max: u64,
     /// Held while the files of a closed segment are opened, replaced or removed. A read that opened them meanwhile
     /// could combine old and new files, or create an index for a segment that is gone.
-    files: Mutex<()>,
+    files_lock: Mutex<()>,
     /// The newest checkpoint that was chosen for a purge.
     purge_checkpoint: Mutex<Option<LazyCheckpoint>>,
     offset_tables: OffsetTables,
     newest_state: Mutex<NewestState>,
     pub checkpoint_size: Arc<CheckpointSize>,
+}
+
+struct OpenSegment {
+    info: SegmentInfo,
+    files: Arc<Segment>,
 }
 
 /// The last segment that the writer began, and the write of its `.state` file.
@@ -165,9 +75,9 @@ impl Segments {
             disk,
             dir: dir.to_owned(),
             table: RwLock::new(Arc::new(table)),
-            open: Mutex::default(),
-            open_max: config.open_segments_max,
-            files: Mutex::default(),
+            open_segments: Mutex::default(),
+            open_segments_max: config.open_segments_max,
+            files_lock: Mutex::default(),
             purge_checkpoint: Mutex::default(),
             open_bytes_max: config.memory_bytes / 16,
             offset_tables: OffsetTables::new(config.memory_bytes),
@@ -189,23 +99,22 @@ impl Segments {
         drop(current);
 
         let table = self.table();
-        self.open().retain(|(segment, _)| table.position(segment).is_some());
+        self.open_segments.lock().retain(|open| table.position(&open.info).is_some());
     }
 
-    /// Closes the active segment, whose store has `bytes` bytes, and continues with `active`. `state` writes its
-    /// `.state`.
-    pub fn begin(&self, active: &Arc<Segment>, offsets: OffsetTable, state: DeferredWrite, bytes: u64) {
+    /// Closes the last segment, whose store has `closed_bytes`, and continues with `active`.
+    pub fn begin(&self, active: &Arc<Segment>, offsets: OffsetTable, state_write: DeferredWrite, closed_bytes: u64) {
         let old = self.table();
         let old_end = old.next_index();
         let first_index = active.first_index;
         assert!(first_index == old_end, "segment {first_index} follows a segment that ends at index {old_end}");
 
-        *self.newest_state.lock() = NewestState { first_index, write: state };
+        *self.newest_state.lock() = NewestState { first_index, write: state_write };
         self.change(|table| {
-            let last = table.segments.len();
-            table.segments[last - 1].bytes = bytes;
-            table.replace_from(last, SegmentInfo::new(first_index, active.salt, 0), active);
-            self.offset_tables.set_newest(table.segments[last].key(), offsets);
+            let at = table.segments.len();
+            table.segments[at - 1].bytes = closed_bytes;
+            table.replace_from(at, SegmentInfo::new(first_index, active.salt, 0), active);
+            self.offset_tables.set_newest(table.segments[at].key(), offsets);
         });
 
         let closed = old.segments[old.segments.len() - 1];
@@ -229,7 +138,7 @@ impl Segments {
 
     /// No other thread opens the files of a closed segment until the result is dropped.
     pub fn lock_files(&self) -> MutexGuard<'_, ()> {
-        self.files.lock()
+        self.files_lock.lock()
     }
 
     /// Opens the last segment for which `at_or_before` holds. `None` if there is none.
@@ -284,35 +193,33 @@ impl Segments {
 
     /// The segment, if its files are open.
     pub fn get_if_open(&self, segment: &SegmentInfo) -> Option<Arc<Segment>> {
-        let mut open = self.open();
-        let at = open.iter().rposition(|(candidate, _)| candidate.key() == segment.key())?;
-        open[at..].rotate_left(1);
-        open.last().map(|(_, segment)| segment.clone())
+        let mut open_segments = self.open_segments.lock();
+        let position = open_segments.iter().rposition(|open| open.info.key() == segment.key())?;
+        // Move it to the end, as the most recently used one.
+        open_segments[position..].rotate_left(1);
+        open_segments.last().map(|open| open.files.clone())
     }
 
-    fn keep_open(&self, segment: SegmentInfo, files: &Arc<Segment>) {
-        let mut open = self.open();
-        if self.table().position(&segment).is_none() {
+    /// Adds a segment to the open ones, and closes the least recently used ones beyond the limits. One always stays.
+    fn keep_open(&self, info: SegmentInfo, files: &Arc<Segment>) {
+        let mut open_segments = self.open_segments.lock();
+        if self.table().position(&info).is_none() {
             return;
         }
 
-        open.push((segment, files.clone()));
+        open_segments.push(OpenSegment { info, files: files.clone() });
 
         let mut bytes = 0;
         let mut fitting = 0;
-        for (_, files) in open.iter().rev().take(self.open_max) {
-            bytes += u64::from(files.index.rows()) * (ROW_BYTES + SORTED_ROW_BYTES) as u64;
+        for open in open_segments.iter().rev().take(self.open_segments_max) {
+            bytes += u64::from(open.files.index.rows()) * (ROW_BYTES + SORTED_ROW_BYTES) as u64;
             if bytes > self.open_bytes_max {
                 break;
             }
             fitting += 1;
         }
-        let excess = open.len() - fitting.max(1);
-        open.drain(..excess);
-    }
-
-    fn open(&self) -> MutexGuard<'_, Vec<(SegmentInfo, Arc<Segment>)>> {
-        self.open.lock()
+        let excess = open_segments.len() - fitting.max(1);
+        open_segments.drain(..excess);
     }
 
     /// The checkpoint before the segment with the number `at`. If its `.state` file is damaged or missing, the
@@ -448,40 +355,4 @@ impl Segments {
         segment.correct_rows(&scan.rows[..readable]);
         Ok(scan.damage(&segment.store_path, Some(segment.next_index())))
     }
-}
-
-/// Returns the first of the segment `numbers` for which `predicate` is false, like `slice::partition_point` with a
-/// fallible predicate. The search starts at `guess` and advances in doubling steps, so a result shortly after `guess`
-/// takes few lookups.
-///
-/// # Errors
-/// Those of `predicate`.
-pub(crate) fn try_partition_point(
-    numbers: Range<usize>,
-    guess: usize,
-    predicate: impl Fn(usize) -> Result<bool, ReadError>,
-) -> Result<usize, ReadError> {
-    let Range { start: mut low, end: mut high } = numbers;
-    let mut at = guess.min(high.saturating_sub(1)).max(low);
-    let mut step = 0;
-    while low < high {
-        let mut others = (at + 1..high).chain((low..at).rev());
-        let is_before = loop {
-            match predicate(at) {
-                // Probe another segment instead, so that damage does not hide the records of unrelated segments.
-                Err(damage @ ReadError::Damaged(_)) => at = others.next().ok_or(damage)?,
-                found => break found?,
-            }
-        };
-
-        if is_before {
-            low = at + 1;
-            step = (2 * step + 1).min(high);
-        } else {
-            high = at;
-            step = high;
-        }
-        at = low.midpoint(high).min(low + step);
-    }
-    Ok(low)
 }

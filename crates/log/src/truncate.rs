@@ -17,7 +17,7 @@ impl Writer {
     /// If the last batch is not synced: a batch never spans a truncation.
     pub fn truncate_from(&mut self, index: u64) -> Result<(), WriteError> {
         self.check_not_failed()?;
-        assert!(!self.dirty, "truncated before the batch was synced");
+        assert!(!self.needs_sync, "truncated before the batch was synced");
 
         self.run_guarded(|writer| writer.truncate(index))?;
         self.note_synced();
@@ -44,7 +44,7 @@ impl Writer {
         let entries = (index - info.first_index) as u32;
         assert_eq!(scan.rows.len(), entries as usize, "entries of segment {} before index {index}", info.first_index);
 
-        self.synced_to = None;
+        self.synced_to_file = None;
         synced_to::clear(&*self.disk, &self.dir).map_err(io_error_at("remove the file `synced_to` in", &self.dir))?;
 
         let _files = segments.lock_files();

@@ -2,7 +2,7 @@
 
 use crate::atomic_file;
 use crate::check::{CheckedLog, LogFiles, SegmentFiles, TornTail};
-use crate::data_dir::{self, DataDir, DirectoryFlags, IdentityFile};
+use crate::data_dir::{self, DataDir, IdentityFile};
 use crate::error::{Damage, OpenError};
 use crate::segment::files::read_store_header;
 use crate::segment::name::path;
@@ -111,6 +111,28 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<VerifyReport, OpenError> {
 
     // Check each segment alone first, so that damage in one segment does not hide damage in another. Then check them
     // together.
+    scan_each_segment(disk, dir, &files, &mut report)?;
+    match files.check(disk, dir, u64::MAX, None) {
+        Ok(checked) => {
+            if report.is_sound() {
+                report.end = Some(summarize_end(disk, dir, &checked)?);
+            }
+            report.torn = checked.torn;
+        }
+        Err(OpenError::Damaged(damage)) if !report.damage.contains(&damage) => report.damage.push(damage),
+        Err(OpenError::Damaged(_)) => {}
+        Err(OpenError::DamagedFile { path, what }) => report.add_damaged_file(path, what),
+        Err(other) => return Err(other),
+    }
+    Ok(report)
+}
+
+fn scan_each_segment(
+    disk: &dyn Disk,
+    dir: &Path,
+    files: &LogFiles,
+    report: &mut VerifyReport,
+) -> Result<(), OpenError> {
     let mut after = files.before_first(disk, dir).unwrap_or_default();
     for (at, segment) in files.segments.iter().enumerate() {
         // Without a state, the segment starts where the one before ends.
@@ -134,20 +156,7 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<VerifyReport, OpenError> {
         });
         after = scan.after;
     }
-
-    match files.check(disk, dir, u64::MAX, None) {
-        Ok(checked) => {
-            if report.is_sound() {
-                report.end = Some(summarize_end(disk, dir, &checked)?);
-            }
-            report.torn = checked.torn;
-        }
-        Err(OpenError::Damaged(damage)) if !report.damage.contains(&damage) => report.damage.push(damage),
-        Err(OpenError::Damaged(_)) => {}
-        Err(OpenError::DamagedFile { path, what }) => report.add_damaged_file(path, what),
-        Err(other) => return Err(other),
-    }
-    Ok(report)
+    Ok(())
 }
 
 /// Describes the end of a sound log. All segments of `checked` must have been scanned.
@@ -169,6 +178,7 @@ fn summarize_end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<Lo
         _ = topics.trim(id, first_offset);
     }
 
+    // Replay the last committed entries, to count the records up to them.
     let segment = &checked.segments[checked.replay_start_segment()];
     let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
     let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
@@ -198,9 +208,7 @@ pub fn verify_data_dir(disk: &dyn Disk, root: &Path) -> Result<VerifyReport, Ope
     let io = |error| OpenError::Io { what: "look for", path: dir.clone(), error };
     let mut report = if disk.exists(&dir).map_err(io)? { verify(disk, &dir)? } else { VerifyReport::default() };
     match data_dir::read(disk, root) {
-        Ok(Some(IdentityFile { flags: DirectoryFlags { has_log: true, .. }, .. }))
-            if report.is_sound() && report.segments.is_empty() =>
-        {
+        Ok(Some(IdentityFile { flags, .. })) if flags.has_log && report.is_sound() && report.segments.is_empty() => {
             report.damaged_files.push((dir, "it contained a log, but its files are missing"));
         }
         Ok(Some(IdentityFile { identity, .. })) => {

@@ -45,10 +45,10 @@ pub struct Writer {
     /// Index of the last durable entry.
     pub(crate) synced: Option<u64>,
     /// The file `synced_to`, if it is open.
-    pub(crate) synced_to: Option<Arc<dyn File>>,
+    pub(crate) synced_to_file: Option<Arc<dyn File>>,
     pub(crate) committed: Option<u64>,
     /// The last batch is not synced yet.
-    pub(crate) dirty: bool,
+    pub(crate) needs_sync: bool,
     /// The last batch with entries has no batch after it, so damage in it would look like a torn tail.
     pub(crate) needs_seal: bool,
     pub(crate) failed: Option<WriteError>,
@@ -70,7 +70,7 @@ impl Writer {
     /// If the previous batch is not synced.
     pub fn write(&mut self, entries: &[Entry]) -> Result<(), WriteError> {
         self.check_not_failed()?;
-        assert!(!self.dirty, "batch {} issued before the one before it was synced", self.next_batch);
+        assert!(!self.needs_sync, "batch {} issued before the one before it was synced", self.next_batch);
         if entries.is_empty() {
             return Ok(());
         }
@@ -90,7 +90,7 @@ impl Writer {
             writer.active.file.sync_data().map_err(io_error_at("sync", &writer.active.store_path))?;
             writer.check_store_is_in_place()?;
 
-            writer.dirty = false;
+            writer.needs_sync = false;
             writer.synced = writer.checkpoint.last.map(|last| last.index);
             writer.note_synced();
             Ok(())
@@ -115,7 +115,7 @@ impl Writer {
     /// See [`Writer`].
     pub fn seal(&mut self) -> Result<(), WriteError> {
         self.check_not_failed()?;
-        assert!(!self.dirty, "sealed before the batch was synced");
+        assert!(!self.needs_sync, "sealed before the batch was synced");
 
         self.run_guarded(|writer| writer.write_batch(&[]))?;
         self.sync()?;
@@ -211,7 +211,7 @@ impl Writer {
 
     /// These invariants hold after recovery, and after each successful write, sync, roll, truncation, purge or repair.
     pub(crate) fn assert_invariants(&self) {
-        let Writer { end, allocated, synced, dirty, .. } = *self;
+        let Writer { end, allocated, synced, needs_sync, .. } = *self;
         assert!(end >= STORE_HEADER_BYTES, "write position {end} is inside the store header");
         assert!(end <= allocated, "write position {end} is past the {allocated} allocated bytes");
         assert!(end.is_multiple_of(8), "write position {end} is not aligned");
@@ -222,13 +222,17 @@ impl Writer {
 
         let written = self.last().map(|last| last.index);
         assert!(synced <= written, "synced index {synced:?} is past the last written index {written:?}");
-        assert!(dirty || synced == written, "no sync is pending, but index {written:?} is past the synced {synced:?}");
+        assert!(
+            needs_sync || synced == written,
+            "no sync is pending, but index {written:?} is past the synced {synced:?}"
+        );
     }
 
     fn roll_unless_fits(&mut self, entries: &[Entry]) -> Result<(), WriteError> {
         let frames: usize = entries.iter().map(|entry| FRAME_HEADER_BYTES + padded(entry.payload.len())).sum();
         let end = self.end + (BATCH_HEADER_BYTES + frames) as u64;
         let rows = self.active.entry_count() as usize + entries.len();
+        // While the store is small enough, a full index grows instead of ending the segment.
         let may_grow = end <= self.config.grown_bytes(self.segments.checkpoint_size.bytes());
         if may_grow && rows > self.active.index.rows() as usize {
             self.replace_active((rows as u32).saturating_add(self.config.index_rows_max))?;
@@ -247,7 +251,7 @@ impl Writer {
 
     /// Closes the active segment and opens the next one, with an index of `rows` rows.
     pub(crate) fn roll(&mut self, rows: u32) -> Result<(), WriteError> {
-        assert!(!self.dirty, "rolled at index {} before the last batch was synced", self.checkpoint.next_index());
+        assert!(!self.needs_sync, "rolled at index {} before the last batch was synced", self.checkpoint.next_index());
 
         let old = self.active.clone();
         if old.entry_count() == 0 {
@@ -268,18 +272,18 @@ impl Writer {
         // Both branches sync the directory, so the mark is durable before the new segment has an entry.
         let timestamps = std::mem::replace(&mut self.timestamps, SegmentTimestamps::from_index(first_index));
         let preceding = Arc::new(timestamps);
-        let state = self.state_write(preceding.clone());
+        let state_write = self.state_write(preceding.clone());
         if self.defers_checkpoints() {
             self.disk.sync_dir(&self.dir).map_err(io_error_at("sync", &self.dir))?;
-            self.deferred = Some(state.clone());
+            self.deferred = Some(state_write.clone());
         } else {
-            state.finish()?;
+            state_write.finish()?;
         }
 
         let segment = Segment::open(&*self.disk, &self.dir, first_index, self.config.salt, rows);
         let active = Arc::new(segment.map_err(io_error_at(CREATE, &self.dir))?);
         let offsets = OffsetTable { topics: self.checkpoint.state.topics.clone(), preceding: Some(preceding) };
-        self.segments.begin(&active, offsets, state, self.end);
+        self.segments.begin(&active, offsets, state_write, self.end);
         self.activate_empty(active);
         Ok(())
     }
@@ -334,20 +338,20 @@ impl Writer {
         if self.config.prewrite_bytes > 0 && end > self.allocated && length <= PREWRITE_BATCH_BYTES_MAX.get() {
             self.preallocate(end)?;
         }
-        let store = &self.active;
-        store.file.write_all_parts_at(&parts, self.end).map_err(io_error_at("write", &store.store_path))?;
+        let active = &self.active;
+        active.file.write_all_parts_at(&parts, self.end).map_err(io_error_at("write", &active.store_path))?;
 
-        let written = store.entry_count();
+        let first_row = active.entry_count();
         for (at, row) in rows.iter().enumerate() {
-            store.index.put(written + at as u32, *row);
+            active.index.put(first_row + at as u32, *row);
             self.timestamps.observe(row.partition, &entries[at].payload);
         }
-        store.publish(written + rows.len() as u32);
+        active.publish(first_row + rows.len() as u32);
 
         self.end = end;
         self.allocated = self.allocated.max(end);
         self.next_batch += 1;
-        self.dirty = true;
+        self.needs_sync = true;
         self.needs_seal |= !entries.is_empty();
         self.estimate_checkpoint();
         Ok(())

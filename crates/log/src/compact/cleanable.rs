@@ -3,6 +3,7 @@
 
 use crate::error::ReadError;
 use crate::reader::Reader;
+use crate::relocate::Precision;
 use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::topics::PartitionState;
 use std::ops::Range;
@@ -40,7 +41,7 @@ impl Reader {
     ) -> Result<u64, ReadError> {
         while !offsets.is_empty() {
             let middle = offsets.start.midpoint(offsets.end);
-            if partition.bytes_after(self.bytes_before_offset(location, middle, false)?) > bytes_max {
+            if partition.bytes_after(self.bytes_before_offset(location, middle, Precision::Estimated)?) > bytes_max {
                 offsets.start = middle + 1;
             } else {
                 offsets.end = middle;
@@ -68,7 +69,7 @@ impl Reader {
             return Ok(CleanableRecords::all(partition));
         }
 
-        let young_bytes = partition.bytes_after(self.bytes_before_offset(location, end, false)?);
+        let young_bytes = partition.bytes_after(self.bytes_before_offset(location, end, Precision::Estimated)?);
         Ok(CleanableRecords { end, bytes: partition.dirty_bytes().saturating_sub(young_bytes) })
     }
 }

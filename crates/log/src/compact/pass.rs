@@ -8,6 +8,7 @@ use super::key_map::KeyMap;
 use super::output::{CompactionEntry, EntryBuilder, FilteredFrame};
 use crate::error::ReadError;
 use crate::reader::Reader;
+use crate::relocate::Precision;
 use crate::segment::format::{Frame, PAYLOAD_BYTES_MAX};
 use crate::stored_batch::StoredBatch;
 use seedlog_records::{BadBatch, Batch, Record};
@@ -225,11 +226,14 @@ impl CompactionPass {
     ) -> Result<Option<CompactionEntry>, PassError> {
         let frames =
             reader.record_frames(location, self.next_offset..self.end(), self.step_bytes(), STEP_ROUNDS_MAX.get())?;
-        let mut output = match (self.output.take(), self.next_position) {
-            (Some(output), _) => output,
-            (None, Some(position)) => EntryBuilder::new(frames[0].header, position),
-            (None, None) => {
-                EntryBuilder::new(frames[0].header, reader.bytes_before_offset(location, self.next_offset, true)?)
+        let mut output = match self.output.take() {
+            Some(output) => output,
+            None => {
+                let position = match self.next_position {
+                    Some(position) => position,
+                    None => reader.bytes_before_offset(location, self.next_offset, Precision::Exact)?,
+                };
+                EntryBuilder::new(frames[0].header, position)
             }
         };
 
@@ -253,6 +257,7 @@ impl CompactionPass {
             has_expired_tombstones: self.plan.expired_end > 0,
             has_kept_tombstones: self.has_kept_tombstones,
         };
+        // The state drops the aborted ranges only after a pass that has rewritten all their batches.
         Ok(Some(match self.scope {
             PassScope::Whole => output.finish(self.revision, self.map_end, Some(pass_end)),
             PassScope::WithoutKeys => output.finish(self.revision, self.map_end, None),
@@ -260,11 +265,12 @@ impl CompactionPass {
         }))
     }
 
+    /// Removes the records of a frame that are aborted, trimmed, overwritten, or expired tombstones.
     fn filter(
         &mut self,
         frame: &Frame,
         location: &PartitionLocation,
-        first_offset: u64,
+        trim_point: u64,
     ) -> Result<FilteredFrame, PassError> {
         let StoredBatch { first_offset: base_offset, batch: old, .. } = StoredBatch::from_frame(frame);
         let header = frame.header;
@@ -284,7 +290,7 @@ impl CompactionPass {
         let mut tombstones_end = 0;
         let keep = |record: &Record<'_>| {
             let offset = base_offset + u64::from(record.offset_delta);
-            let verdict = if offset < first_offset { RecordVerdict::Obsolete } else { self.verdict(record, offset) };
+            let verdict = if offset < trim_point { RecordVerdict::Obsolete } else { self.verdict(record, offset) };
             self.has_kept_tombstones |= verdict == RecordVerdict::KeptTombstone;
             if verdict == RecordVerdict::ExpiredTombstone {
                 tombstones_end = offset + 1;

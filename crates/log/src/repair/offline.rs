@@ -108,9 +108,9 @@ impl LogRepair<'_> {
         let end = survey.end_of(at);
 
         let new_start = start.filter(|start| start.next_index() >= segment.first_index);
-        let sound = segment.header.filter(|_| segment.is_sound() && segment.sound_end() >= end && new_start.is_none());
-        let state_follows = survey.segments.get(at + 1).is_some_and(|next| next.state.is_some());
-        if sound.is_some() && !segment.state_damaged && state_follows {
+        let keeps_store = segment.is_sound() && segment.sound_end() >= end && new_start.is_none();
+        let next_has_state = survey.segments.get(at + 1).is_some_and(|next| next.state.is_some());
+        if keeps_store && !segment.state_damaged && next_has_state {
             return Ok(None);
         }
 
@@ -124,18 +124,18 @@ impl LogRepair<'_> {
             write_state(disk, dir, before)?;
         }
 
-        let state_after = match sound {
-            None => {
+        let state_after = match segment.header {
+            Some(_) if keeps_store && next_has_state => None,
+            Some(header) if keeps_store => {
+                let store = read_store(disk, &path(dir, segment.first_index, "store"))?;
+                Some(scan(&store, header.salt, before, Some(end - segment.first_index)).after)
+            }
+            _ => {
                 let next_state = survey.state(disk, dir, at + 1)?;
                 let state = state.as_ref();
                 let next_state = next_state.as_ref();
                 SegmentRepair { disk, dir, config, copies, segment, end, state, next_state }.repair(before)?
             }
-            Some(header) if !state_follows => {
-                let store = read_store(disk, &path(dir, segment.first_index, "store"))?;
-                Some(scan(&store, header.salt, before, Some(end - segment.first_index)).after)
-            }
-            Some(_) => None,
         };
         if let Some(new_start) = new_start
             && state_after.is_some()
@@ -153,7 +153,9 @@ struct SegmentRepair<'a> {
     config: &'a Config,
     copies: &'a BTreeMap<u64, Entry>,
     segment: &'a SegmentSurvey,
+    /// Index after the last entry of the segment.
     end: u64,
+    /// The content of the segment's `.state` file and of the next one, if they are sound.
     state: Option<&'a Checkpoint>,
     next_state: Option<&'a Checkpoint>,
 }
@@ -162,7 +164,7 @@ impl SegmentRepair<'_> {
     /// Rewrites the segment as far as the copies allow. Returns the state after its last entry if it is now complete.
     fn repair(&self, before: &Checkpoint) -> Result<Option<Checkpoint>, OpenError> {
         let SegmentRepair { segment, end, .. } = *self;
-        let (salvage, _) = segment.salvage(self.disk, self.dir)?;
+        let salvage = segment.salvage(self.disk, self.dir)?;
         let first = before.next_index();
         let salvaged_end = salvage.frames.range(first..end).next_back().map_or(first, |(last, _)| last + 1);
         // A segment that now starts later gets a new store with a new header.
@@ -170,8 +172,8 @@ impl SegmentRepair<'_> {
 
         let mut checkpoint = before.clone();
         if salvaged_end > first {
-            let have = |index: u64| salvage.frames.contains_key(&index) || self.copies.contains_key(&index);
-            if !(first..salvaged_end).all(have) {
+            let is_available = |index: u64| salvage.frames.contains_key(&index) || self.copies.contains_key(&index);
+            if !(first..salvaged_end).all(is_available) {
                 return Ok(None);
             }
             checkpoint = self.write(&checkpoint, old_header, &salvage, salvaged_end)?;
@@ -203,9 +205,9 @@ impl SegmentRepair<'_> {
     ) -> Result<Checkpoint, OpenError> {
         let SegmentRepair { disk, dir, config, copies, segment, end, state, next_state } = *self;
         let first_index = before.next_index();
-        let new = StoreHeader { first_index, salt: config.salt, owner: config.owner };
+        let new_header = StoreHeader { first_index, salt: config.salt, owner: config.owner };
         let after = next_state.filter(|_| to == end);
-        let header = header.unwrap_or(new);
+        let header = header.unwrap_or(new_header);
         let rewrite = StoreRewrite { header, before, salvage, copies, indexes: first_index..to, after };
         let new_store = rewrite.write(disk, dir)?;
 

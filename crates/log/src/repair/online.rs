@@ -13,7 +13,7 @@ use crate::repair::survey::{MissingEntries, SegmentSurvey, StateSummary, find_mi
 use crate::segment::files::{Segment, read_state, read_store_header, write_state};
 use crate::segment::format::StoreHeader;
 use crate::segment::name::path;
-use crate::segments::SegmentInfo;
+use crate::segment_table::SegmentInfo;
 use crate::writer::{Writer, io_error_at};
 use seedlog_runtime::disk::Disk;
 use seedlog_state::checkpoint::Checkpoint;
@@ -94,10 +94,11 @@ impl SegmentRepairer {
         let Some(at) = table.find(index) else { return Ok(SegmentCondition::Gone) };
         let segment = table.segments[at];
         let end = table.end_of(at);
-        let complete =
+        let sound =
             || SegmentCondition::Sound(Box::new(RepairedSegment { segment, end, new_store: None, lost_state: None }));
-        if segment.first_index == index && end == index {
-            return Ok(complete());
+        let is_empty = segment.first_index == index && end == index;
+        if is_empty {
+            return Ok(sound());
         }
         if at + 1 == table.segments.len() {
             return Ok(if index < end { SegmentCondition::Open } else { SegmentCondition::Gone });
@@ -120,7 +121,7 @@ impl SegmentRepairer {
         survey.state = Some(StateSummary::of(&before));
         survey.header = survey.header.filter(|header| header.salt == segment.salt);
         if survey.is_sound() && survey.sound_end() >= end && !survey.state_damaged {
-            return Ok(complete());
+            return Ok(sound());
         }
 
         let last = self.state(end).and_then(|state| state.last);
@@ -167,13 +168,13 @@ impl DamagedSegment {
     pub fn rewrite(&self, copies: &BTreeMap<u64, Entry>) -> Result<Box<RepairedSegment>, OpenError> {
         let DamagedSegment { repairer, segment, before, end, survey, .. } = self;
         let SegmentRepairer { disk, dir, config, .. } = repairer;
-        let new = StoreHeader { first_index: segment.first_index, salt: config.salt, owner: config.owner };
-        let header = survey.header.unwrap_or(new);
-        let whole = survey.header.is_some() && survey.is_sound() && survey.sound_end() >= *end;
-        let new_store = if whole {
+        let new_header = StoreHeader { first_index: segment.first_index, salt: config.salt, owner: config.owner };
+        let header = survey.header.unwrap_or(new_header);
+        let is_store_sound = survey.is_sound() && survey.sound_end() >= *end;
+        let new_store = if is_store_sound {
             None
         } else {
-            let (salvage, _) = survey.salvage(&**disk, dir)?;
+            let salvage = survey.salvage(&**disk, dir)?;
             let indexes = segment.first_index..*end;
             // The state of the next segment, if the next segment still exists. `Writer::adopt` checks this again.
             let after = repairer.state(*end);
@@ -193,7 +194,7 @@ impl Writer {
     /// See [`Writer`].
     pub fn close(&mut self, index: u64) -> Result<(), WriteError> {
         self.check_not_failed()?;
-        assert!(!self.dirty, "closed before the batch was synced");
+        assert!(!self.needs_sync, "closed before the batch was synced");
 
         let active = &self.active;
         if !(active.first_index..active.next_index()).contains(&index) {
@@ -209,45 +210,48 @@ impl Writer {
     /// See [`Writer`].
     pub fn adopt(&mut self, repaired: &RepairedSegment) -> Result<bool, WriteError> {
         self.check_not_failed()?;
-        let RepairedSegment { segment, end, new_store, lost_state } = repaired;
-        let segments = self.segments.clone();
-        let table = segments.table();
+        let RepairedSegment { segment, end, .. } = repaired;
+        let table = self.segments.table();
         let Some(at) = table.position(segment).filter(|at| table.end_of(*at) == *end) else { return Ok(false) };
         if segment.first_index == *end {
             self.run_guarded(Writer::repair_empty_segment)?;
-            return Ok(true);
+        } else {
+            self.run_guarded(|writer| writer.replace_files(at, repaired))?;
+        }
+        Ok(true)
+    }
+
+    /// Puts the repaired files in place of those of the closed segment with the number `at`.
+    fn replace_files(&self, at: usize, repaired: &RepairedSegment) -> Result<(), WriteError> {
+        let RepairedSegment { segment, end, new_store, lost_state } = repaired;
+        let disk = &*self.disk;
+        let dir = &self.dir;
+        let store = path(dir, segment.first_index, "store");
+        let _files = self.segments.lock_files();
+        let SegmentInfo { mut salt, mut bytes, .. } = *segment;
+        if let Some(new_store) = new_store {
+            let new_end = new_store.after.next_index();
+            assert!(new_end == *end, "the repaired segment ends at index {new_end}, the damaged one at {end}");
+
+            new_store.replace(disk).map_err(io_error_at("replace", &store))?;
+            salt = new_store.salt;
+            bytes = new_store.bytes;
+            let entries = (end - segment.first_index) as u32;
+            let reopened =
+                Segment::open(disk, dir, segment.first_index, salt, entries).map_err(io_error_at("reopen", &store))?;
+            reopened.correct_rows(&new_store.rows);
+        }
+        if let Some(state) = lost_state {
+            write_state(disk, dir, state).map_err(io_error_at("write the state of", &store))?;
         }
 
-        self.run_guarded(|writer| {
-            let disk = &*writer.disk;
-            let dir = &writer.dir;
-            let store = path(dir, segment.first_index, "store");
-            let _files = segments.lock_files();
-            let SegmentInfo { mut salt, mut bytes, .. } = *segment;
-            if let Some(new_store) = new_store {
-                let new_end = new_store.after.next_index();
-                assert!(new_end == *end, "the repaired segment ends at index {new_end}, the damaged one at {end}");
-
-                new_store.replace(disk).map_err(io_error_at("replace", &store))?;
-                salt = new_store.salt;
-                bytes = new_store.bytes;
-                let entries = (end - segment.first_index) as u32;
-                let reopened = Segment::open(disk, dir, segment.first_index, salt, entries)
-                    .map_err(io_error_at("reopen", &store))?;
-                reopened.correct_rows(&new_store.rows);
-            }
-            if let Some(state) = lost_state {
-                write_state(disk, dir, state).map_err(io_error_at("write the state of", &store))?;
-            }
-
-            segments.change(|table| {
-                table.segments[at].salt = salt;
-                table.segments[at].bytes = bytes;
-                // The next read opens the new files.
-                table.bump_version(at);
-            });
-            Ok(true)
-        })
+        self.segments.change(|table| {
+            table.segments[at].salt = salt;
+            table.segments[at].bytes = bytes;
+            // The next read opens the new files.
+            table.bump_version(at);
+        });
+        Ok(())
     }
 
     /// Writes the header and the state of the active segment again, if they are damaged. The segment has no entry.

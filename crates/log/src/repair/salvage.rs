@@ -26,6 +26,8 @@ pub(crate) struct SalvagedFrames {
     pub newest_batch_index: Option<u64>,
     /// A batch header or a frame is missing or damaged, and a sound one follows it.
     pub broken: bool,
+    /// A part of the file could not be read.
+    pub unreadable: bool,
 }
 
 impl SalvagedFrames {
@@ -114,7 +116,7 @@ pub(crate) struct SalvageSummary {
 }
 
 impl SalvageSummary {
-    pub fn of(salvage: &SalvagedFrames, unreadable: bool) -> SalvageSummary {
+    pub fn of(salvage: &SalvagedFrames) -> SalvageSummary {
         let mut runs: Vec<EntryRun> = Vec::new();
         let mut membership = None;
         for frame in salvage.frames.values() {
@@ -136,7 +138,7 @@ impl SalvageSummary {
             committed: salvage.committed,
             newest_batch_index: salvage.newest_batch_index,
             broken: salvage.broken,
-            unreadable,
+            unreadable: salvage.unreadable,
         }
     }
 

@@ -4,7 +4,7 @@ use crate::repair::online::SegmentRepairer;
 use crate::segment::files::check_state;
 use crate::segment::format::{BATCH_HEADER_BYTES, BatchHeader, Frame, FrameFault, STORE_HEADER_BYTES, StoreHeader};
 use crate::segment::name::path;
-use crate::segments::SegmentInfo;
+use crate::segment_table::SegmentInfo;
 use bytes::{Bytes, BytesMut};
 use seedlog_runtime::disk::{File, OpenMode};
 use std::sync::Arc;
@@ -31,6 +31,9 @@ pub enum ScrubOutcome {
     /// The pass is complete.
     End,
 }
+
+/// The bytes that the scrub has reached are damaged or unreadable.
+struct DamageFound;
 
 /// The position of the scrub in a segment.
 struct SegmentScrub {
@@ -79,7 +82,7 @@ impl Scrub {
                 }
                 ScrubOutcome::Sound { bytes }
             }
-            Err(()) => {
+            Err(DamageFound) => {
                 let index = current.next_index.min(current.end.saturating_sub(1));
                 self.report_damage(&current.segment, Some(index))
             }
@@ -131,8 +134,8 @@ impl SegmentScrub {
         })
     }
 
-    /// Checks about `bytes_max` more bytes, and returns how many it checked. Fails if they are damaged or unreadable.
-    fn step(&mut self, bytes_max: usize) -> Result<u64, ()> {
+    /// Checks about `bytes_max` more bytes, and returns how many it checked.
+    fn step(&mut self, bytes_max: usize) -> Result<u64, DamageFound> {
         let start = self.position;
         let mut bytes = self.read(start, bytes_max)?;
         while self.next_index < self.end {
@@ -157,10 +160,10 @@ impl SegmentScrub {
                 Err(FrameFault::Short(needed)) if bytes.len() < needed => {
                     bytes = self.read(start, needed)?;
                     if bytes.len() < needed {
-                        return Err(());
+                        return Err(DamageFound);
                     }
                 }
-                _ => return Err(()),
+                _ => return Err(DamageFound),
             }
         }
 
@@ -173,7 +176,7 @@ impl SegmentScrub {
 
     /// Checks the seals after the last entry. There can be several, because each restart adds one. Like recovery, this
     /// treats a bad seal as damage only if a sound one follows it.
-    fn check_seals(&self) -> Result<(), ()> {
+    fn check_seals(&self) -> Result<(), DamageFound> {
         let bytes = self.read(self.position, SEALS_MAX * BATCH_HEADER_BYTES)?;
         let is_sound = |at: usize| {
             let seal = BatchHeader::decode(&bytes[at..], self.segment.salt, self.position + at as u64);
@@ -181,16 +184,16 @@ impl SegmentScrub {
         };
         let mut from_first_bad_seal =
             (0..bytes.len()).step_by(BATCH_HEADER_BYTES).map(is_sound).skip_while(|sound| *sound);
-        if from_first_bad_seal.any(|sound| sound) { Err(()) } else { Ok(()) }
+        if from_first_bad_seal.any(|sound| sound) { Err(DamageFound) } else { Ok(()) }
     }
 
-    fn read(&self, position: u64, length: usize) -> Result<Bytes, ()> {
-        let rest = self.file.len().map_err(|_| ())?.saturating_sub(position);
+    fn read(&self, position: u64, length: usize) -> Result<Bytes, DamageFound> {
+        let rest = self.file.len().map_err(|_| DamageFound)?.saturating_sub(position);
         let length = length.min(usize::try_from(rest).unwrap_or(usize::MAX));
         let mut bytes = BytesMut::zeroed(length);
         let mut filled = 0;
         while filled < length {
-            match self.file.read_at(&mut bytes[filled..], position + filled as u64).map_err(|_| ())? {
+            match self.file.read_at(&mut bytes[filled..], position + filled as u64).map_err(|_| DamageFound)? {
                 0 => break,
                 read => filled += read,
             }

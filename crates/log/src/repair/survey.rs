@@ -88,6 +88,7 @@ impl SegmentSurvey {
         let state_damaged = state.is_err();
         let mut state = state.unwrap_or_default();
         if first_index == 0 {
+            // The state before the log's very first entry is the empty one.
             state.get_or_insert_default();
         }
 
@@ -104,19 +105,18 @@ impl SegmentSurvey {
             state_damaged,
             salvaged: SalvageSummary::default(),
         };
-        let (salvage, unreadable) = survey.salvage(disk, dir)?;
-        survey.salvaged = SalvageSummary::of(&salvage, unreadable);
+        survey.salvaged = SalvageSummary::of(&survey.salvage(disk, dir)?);
         Ok((survey, state))
     }
 
-    /// The sound frames of the store, and whether a part of the store could not be read.
-    pub fn salvage(&self, disk: &dyn Disk, dir: &Path) -> Result<(SalvagedFrames, bool), OpenError> {
-        let Some(header) = self.header else { return Ok((SalvagedFrames::default(), false)) };
+    /// The sound frames of the store.
+    pub fn salvage(&self, disk: &dyn Disk, dir: &Path) -> Result<SalvagedFrames, OpenError> {
+        let Some(header) = self.header else { return Ok(SalvagedFrames::default()) };
         let store = path(dir, self.first_index, "store");
         let io = |error| OpenError::Io { what: "read", path: store.clone(), error };
         let file = disk.open(&store, OpenMode::Read).map_err(io)?;
         let (bytes, unreadable) = read_skipping_bad_sectors(&*file).map_err(io)?;
-        Ok((SalvagedFrames::of(&bytes, header.salt, self.first_index), unreadable))
+        Ok(SalvagedFrames { unreadable, ..SalvagedFrames::of(&bytes, header.salt, self.first_index) })
     }
 
     pub fn is_sound(&self) -> bool {
@@ -138,6 +138,7 @@ pub(crate) struct DamageSurvey {
     /// Index after the last entry. In the newest segment, only entries count that were certainly synced, and the sound
     /// ones directly after them.
     pub end: u64,
+    /// This field and the next are those of [`DamageReport`].
     pub end_unknown: bool,
     pub end_lost: bool,
 }
@@ -182,20 +183,22 @@ impl DamageSurvey {
             first_state = Some(before);
         }
 
+        // Only committed entries are purged.
         let oldest_state = segments.iter().find_map(|segment| segment.state.as_ref());
         let purged = oldest_state.and_then(|state| state.last).map(|last| last.index);
         let committed_in_headers = segments.iter().filter_map(|segment| segment.salvaged.committed).max();
         let committed = committed_in_headers.max(purged);
 
         let newest = segments.last().expect("there is a first one");
-        let synced_to = newest.salvaged.newest_batch_index.unwrap_or(newest.first_index);
-        let settled_to = synced_to.max(committed.map_or(0, |index| index + 1)).max(newest.first_index);
-        let end = newest.salvaged.sound_end(settled_to);
+        // The entries before the newest write batch were synced, and so were the committed ones.
+        let newest_batch_index = newest.salvaged.newest_batch_index.unwrap_or(newest.first_index);
+        let certain_end = newest_batch_index.max(committed.map_or(0, |index| index + 1)).max(newest.first_index);
+        let end = newest.salvaged.sound_end(certain_end);
 
-        let is_closed = names.iter().any(|name| parse_name(name) == Some((newest.first_index, "closed")));
+        let had_successor = names.iter().any(|name| parse_name(name) == Some((newest.first_index, "closed")));
         let is_short = end < synced_to::read(disk, dir) && newest.header.is_some() && !newest.salvaged.unreadable;
         let is_header_lost = newest.header.is_none() && !newest.header_unreadable;
-        let end_lost = is_closed || is_short || is_header_lost;
+        let end_lost = had_successor || is_short || is_header_lost;
         // An unreadable part may contain another batch.
         let end_unknown = end_lost || newest.header.is_none() || newest.salvaged.unreadable;
         Ok(DamageSurvey { committed, end, end_unknown, end_lost, segments, first_state })
@@ -256,15 +259,15 @@ pub(crate) fn find_missing_entries<'a>(
     segments: impl Iterator<Item = (&'a SegmentSurvey, u64)>,
 ) -> Vec<MissingEntries> {
     let mut missing: Vec<MissingEntries> = Vec::new();
-    let mut ids: BTreeMap<u64, EntryId> = BTreeMap::new();
+    let mut known_ids: BTreeMap<u64, EntryId> = BTreeMap::new();
     let mut log_end = 0;
     for (segment, end) in segments {
-        ids.extend(segment.state.iter().filter_map(|state| state.last).map(|last| (last.index, last)));
-        ids.extend(segment.salvaged.payload_lost.iter().map(|id| (id.index, *id)));
+        known_ids.extend(segment.state.iter().filter_map(|state| state.last).map(|last| (last.index, last)));
+        known_ids.extend(segment.salvaged.payload_lost.iter().map(|id| (id.index, *id)));
 
         let mut next = segment.first_index;
         for run in segment.salvaged.runs.iter().filter(|run| run.first.index < end) {
-            ids.extend([run.first, run.last].map(|id| (id.index, id)));
+            known_ids.extend([run.first, run.last].map(|id| (id.index, id)));
             if run.first.index > next {
                 add_missing_range(&mut missing, next, run.first.index);
             }
@@ -277,8 +280,8 @@ pub(crate) fn find_missing_entries<'a>(
     }
 
     for gap in &mut missing {
-        gap.before = gap.from.checked_sub(1).and_then(|index| ids.get(&index)).copied();
-        gap.anchor = ids.range(gap.to - 1..log_end.max(gap.to)).next().map(|(_, id)| *id);
+        gap.before = gap.from.checked_sub(1).and_then(|index| known_ids.get(&index)).copied();
+        gap.anchor = known_ids.range(gap.to - 1..log_end.max(gap.to)).next().map(|(_, id)| *id);
     }
     missing
 }
@@ -339,7 +342,7 @@ impl EntrySource {
             return Ok(Vec::new());
         };
         let to = segment.salvaged.sound_end(from).min(to);
-        let (salvage, _) = segment.salvage(&*self.disk, &self.dir)?;
+        let salvage = segment.salvage(&*self.disk, &self.dir)?;
 
         let mut bytes = 0;
         let mut entries = Vec::new();

@@ -58,13 +58,13 @@ impl Writer {
     /// check for a lost tail.
     pub(crate) fn note_synced(&mut self) {
         let bytes = self.synced_to_bytes();
-        if self.synced_to.is_none() {
-            self.synced_to = open(&*self.disk, &self.dir, bytes.len() as u64).ok();
+        if self.synced_to_file.is_none() {
+            self.synced_to_file = open(&*self.disk, &self.dir, bytes.len() as u64).ok();
         }
 
-        let Some(file) = &self.synced_to else { return };
+        let Some(file) = &self.synced_to_file else { return };
         if file.write_all_at(&bytes, 0).is_err() {
-            self.synced_to = None;
+            self.synced_to_file = None;
         }
     }
 
@@ -73,7 +73,7 @@ impl Writer {
     /// # Errors
     /// If the file `synced_to` cannot be written. The log stays valid.
     pub fn note_stop(&mut self) -> io::Result<()> {
-        self.synced_to = None;
+        self.synced_to_file = None;
         atomic_file::replace_bytes(&*self.disk, &self.dir.join(NAME), &self.synced_to_bytes())
     }
 

@@ -77,7 +77,7 @@ pub(crate) fn scan_file(
     Ok(scan)
 }
 
-fn scan_window(bytes: &mut ScanWindow<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> StoreScan {
+fn scan_window(window: &mut ScanWindow<'_>, salt: u64, before: &Checkpoint, entries_max: Option<u64>) -> StoreScan {
     let mut scan = StoreScan {
         rows: Vec::new(),
         timestamps: SegmentTimestamps::from_index(before.next_index()),
@@ -90,9 +90,10 @@ fn scan_window(bytes: &mut ScanWindow<'_>, salt: u64, before: &Checkpoint, entri
 
     loop {
         let position = scan.end;
-        let Some(batch) = batch_header(bytes, salt, position, scan.last_batch_number(), scan.after.next_index()) else {
-            if !bytes.only_zeros(position) {
-                scan.bad = Some(scan.describe_bad_bytes(bytes, salt, "no valid batch header"));
+        let Some(batch) = batch_header(window, salt, position, scan.last_batch_number(), scan.after.next_index())
+        else {
+            if !window.only_zeros(position) {
+                scan.bad = Some(scan.describe_bad_bytes(window, salt, "no valid batch header"));
             }
             return scan;
         };
@@ -106,11 +107,11 @@ fn scan_window(bytes: &mut ScanWindow<'_>, salt: u64, before: &Checkpoint, entri
                 return scan;
             }
             // A truncation or a cut torn tail ended this batch early. The next one starts here.
-            if batch_header(bytes, salt, scan.end, batch.number, scan.after.next_index()).is_some() {
+            if batch_header(window, salt, scan.end, batch.number, scan.after.next_index()).is_some() {
                 break;
             }
-            if let Err(what) = scan.add_frame(bytes, salt, batch.number) {
-                scan.bad = Some(scan.describe_bad_bytes(bytes, salt, what));
+            if let Err(what) = scan.add_frame(window, salt, batch.number) {
+                scan.bad = Some(scan.describe_bad_bytes(window, salt, what));
                 return scan;
             }
         }
@@ -123,8 +124,8 @@ impl StoreScan {
     }
 
     /// Checks the frame at `end` and adds it to the result. The error says what is wrong.
-    fn add_frame(&mut self, bytes: &mut ScanWindow<'_>, salt: u64, batch: u64) -> Result<(), &'static str> {
-        let frame = bytes.frame(salt, self.end).map_err(|_| "a frame fails its checksum")?;
+    fn add_frame(&mut self, window: &mut ScanWindow<'_>, salt: u64, batch: u64) -> Result<(), &'static str> {
+        let frame = window.frame(salt, self.end).map_err(|_| "a frame fails its checksum")?;
         let header = frame.header;
         let next_index = self.after.next_index();
         let term_before = self.after.last.map_or(0, |last| last.term);
@@ -133,53 +134,27 @@ impl StoreScan {
         }
 
         let entry = frame.into_entry();
-        let step = self.after.state.decide(&entry).map_err(|_| "an entry does not decode")?;
+        let decision = self.after.state.decide(&entry).map_err(|_| "an entry does not decode")?;
         // When the entry was appended, the writer took these values from the same state.
-        if header.placement != step.placement || header.time_ms != step.time_ms {
+        if header.placement != decision.placement || header.time_ms != decision.time_ms {
             return Err("a frame has a wrong partition, offset, record count or time");
         }
 
-        self.after.apply_decision(&entry, step);
+        self.after.apply_decision(&entry, decision);
         self.rows.push(IndexRow::new(self.end, header.placement));
         self.timestamps.observe(header.placement.partition, &entry.payload);
         self.end += header.frame_length() as u64;
         Ok(())
     }
 
-    fn describe_bad_bytes(&self, bytes: &mut ScanWindow<'_>, salt: u64, what: &'static str) -> BadBytes {
-        let later_batch_index = (self.end..bytes.end()).step_by(8).find_map(|position| {
-            let batch = bytes.batch_header(salt, position)?;
+    fn describe_bad_bytes(&self, window: &mut ScanWindow<'_>, salt: u64, what: &'static str) -> BadBytes {
+        let later_batch_index = (self.end..window.end()).step_by(8).find_map(|position| {
+            let batch = window.batch_header(salt, position)?;
             (batch.number > self.last_batch_number()).then_some(batch.first_index)
         });
         BadBytes { what, later_batch_index }
     }
-}
 
-/// The batch header at `position`, if it is sound, has a number above `after`, and starts at `first_index`.
-fn batch_header(
-    bytes: &mut ScanWindow<'_>,
-    salt: u64,
-    position: u64,
-    after: u64,
-    first_index: u64,
-) -> Option<BatchHeader> {
-    bytes.batch_header(salt, position).filter(|batch| batch.number > after && batch.first_index == first_index)
-}
-
-/// Reads the whole store at `path`.
-///
-/// # Errors
-/// [`OpenError::Io`] names the file and the position.
-pub(crate) fn read_store(disk: &dyn Disk, path: &Path) -> Result<Bytes, OpenError> {
-    let io = |what, error| OpenError::Io { what, path: path.to_owned(), error };
-    let file = disk.open(path, OpenMode::Read).map_err(|error| io("open", error))?;
-    read_whole(&*file).map_err(|unreadable| {
-        let error = unreadable.error;
-        io("read", io::Error::new(error.kind(), format!("near byte {}: {error}", unreadable.position)))
-    })
-}
-
-impl StoreScan {
     /// The damage of this store; `None` if all synced bytes are sound. `next` is the first index of the next segment.
     pub fn damage(&self, store: &Path, next: Option<u64>) -> Option<Damage> {
         let first_index = self.after.next_index();
@@ -197,4 +172,28 @@ impl StoreScan {
             next_index: later_batch_index.or(next),
         })
     }
+}
+
+/// The batch header at `position`, if it is sound, has a number above `after`, and starts at `first_index`.
+fn batch_header(
+    window: &mut ScanWindow<'_>,
+    salt: u64,
+    position: u64,
+    after: u64,
+    first_index: u64,
+) -> Option<BatchHeader> {
+    window.batch_header(salt, position).filter(|batch| batch.number > after && batch.first_index == first_index)
+}
+
+/// Reads the whole store at `path`.
+///
+/// # Errors
+/// [`OpenError::Io`] names the file and the position.
+pub(crate) fn read_store(disk: &dyn Disk, path: &Path) -> Result<Bytes, OpenError> {
+    let io = |what, error| OpenError::Io { what, path: path.to_owned(), error };
+    let file = disk.open(path, OpenMode::Read).map_err(|error| io("open", error))?;
+    read_whole(&*file).map_err(|unreadable| {
+        let error = unreadable.error;
+        io("read", io::Error::new(error.kind(), format!("near byte {}: {error}", unreadable.position)))
+    })
 }
