@@ -30,8 +30,8 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The coordinator of all consumer groups. `R` is the caller's reply handle for a request.
 pub struct Coordinator<R> {
-    /// The active classic groups by name, each with its estimated memory in bytes.
-    groups: BTreeMap<String, (Group<R>, usize)>,
+    /// The active classic groups by name.
+    classic_groups: BTreeMap<String, SizedGroup<R>>,
     /// The active groups that use the consumer protocol. No group is in both maps.
     consumer_groups: BTreeMap<String, ConsumerGroup<R>>,
     /// The estimated memory of all groups.
@@ -42,12 +42,18 @@ pub struct Coordinator<R> {
     waiting_for_joins: Arc<BTreeSet<String>>,
 }
 
+/// A classic group with its estimated memory, which is too expensive to compute for each heartbeat.
+struct SizedGroup<R> {
+    group: Group<R>,
+    bytes: usize,
+}
+
 impl<R> Coordinator<R> {
     /// Creates a coordinator whose clock starts at zero. `stored_groups` must include all changes that earlier leaders
     /// have committed. `session_timeout` applies to the members that use the consumer protocol.
     pub fn new(stored_groups: &Groups, limits: StateLimits, session_timeout: Duration) -> Coordinator<R> {
         let mut coordinator = Coordinator {
-            groups: BTreeMap::new(),
+            classic_groups: BTreeMap::new(),
             consumer_groups: BTreeMap::new(),
             bytes: 0,
             limits,
@@ -64,8 +70,8 @@ impl<R> Coordinator<R> {
         self.scanned_at = now;
         for (name, stored) in stored_groups.iter().filter(|(_, group)| !group.members.is_empty()) {
             match &stored.members {
-                _ if self.groups.contains_key(name) || self.consumer_groups.contains_key(name) => {}
-                Members::Classic(generation) => self.put(name, Group::new(generation.clone(), now)),
+                _ if self.classic_groups.contains_key(name) || self.consumer_groups.contains_key(name) => {}
+                Members::Classic(generation) => self.put_classic_group(name, Group::new(generation.clone(), now)),
                 Members::Consumer(table) => self.put_consumer_group(name, ConsumerGroup::new(table, now)),
             }
         }
@@ -73,7 +79,7 @@ impl<R> Coordinator<R> {
 
     /// Whether the coordinator needs no [`Event::Tick`].
     pub fn is_idle(&self) -> bool {
-        self.groups.is_empty() && self.consumer_groups.is_empty()
+        self.classic_groups.is_empty() && self.consumer_groups.is_empty()
     }
 
     /// The names of the groups that wait for their members to join.
@@ -93,9 +99,10 @@ impl<R> Coordinator<R> {
         let names = match &event {
             Event::Request(request, _) => vec![request.group().to_owned()],
             Event::ProposalFinished { group, .. } => vec![group.clone()],
-            Event::Tick => self.groups.keys().chain(self.consumer_groups.keys()).cloned().collect(),
+            Event::Tick => self.classic_groups.keys().chain(self.consumer_groups.keys()).cloned().collect(),
         };
         let Coordinator { limits, session_timeout, .. } = *self;
+        // Only a tick goes to more than one group.
         let mut event = Some(event);
         for name in &names {
             let actions = &mut actions;
@@ -111,18 +118,25 @@ impl<R> Coordinator<R> {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn check_invariants(&self) -> Result<(), BrokenInvariant> {
-        let bytes: usize = self.groups.values().map(|(_, bytes)| bytes).sum();
+        let classic_bytes: usize = self.classic_groups.values().map(|it| it.bytes).sum();
         let consumer_bytes: usize = self.consumer_groups.values().map(ConsumerGroup::bytes).sum();
         self.consumer_groups.values().try_for_each(ConsumerGroup::check_invariants)?;
-        require(self.consumer_groups.keys().all(|name| !self.groups.contains_key(name)), "a group has one protocol")?;
-        require(self.bytes == bytes + consumer_bytes, "the coordinator's memory equals the sum of its groups")?;
-        let rebalancing = self.groups.iter().filter(|(_, (group, _))| group.is_rebalancing).map(|(name, _)| name);
+        require(
+            self.consumer_groups.keys().all(|name| !self.classic_groups.contains_key(name)),
+            "a group has one protocol",
+        )?;
+        require(self.bytes == classic_bytes + consumer_bytes, "the coordinator's memory equals the sum of its groups")?;
+        let rebalancing = self.classic_groups.iter().filter(|(_, it)| it.group.is_rebalancing).map(|(name, _)| name);
         require(rebalancing.eq(self.waiting_for_joins.iter()), "exactly the rebalancing groups wait for joins")?;
-        self.groups.values().try_for_each(|(group, _)| group.check_invariants())
+        self.classic_groups.values().try_for_each(|it| it.group.check_invariants())
     }
 
     fn bytes_max(&self) -> usize {
         MEMORY_LIMIT_MIN.max(2 * self.limits.group_bytes)
+    }
+
+    fn is_classic_group_proposing(&self, name: &str) -> bool {
+        self.classic_groups.get(name).is_some_and(|it| it.group.is_proposing)
     }
 
     /// Passes an event to the group under the protocol that it uses.
@@ -139,7 +153,7 @@ impl<R> Coordinator<R> {
         }
     }
 
-    /// Takes the group out of the map, or creates it from the replicated state. `None` if the group is classic or empty.
+    /// Takes the group out of the map, or creates it from the replicated state. `None` if it is classic or empty.
     fn take_consumer_group(&mut self, context: &mut EventContext<'_, R>) -> Option<ConsumerGroup<R>> {
         let stored = context.state.groups.get(context.name).and_then(|group| group.members.table());
         if let Some(group) = self.consumer_groups.remove(context.name) {
@@ -150,7 +164,7 @@ impl<R> Coordinator<R> {
         }
 
         let stored = stored.filter(|table| !table.is_empty())?;
-        if self.groups.get(context.name).is_some_and(|(classic, _)| classic.is_proposing) {
+        if self.is_classic_group_proposing(context.name) {
             return None;
         }
         let mut group = ConsumerGroup::new(stored, context.now);
@@ -165,7 +179,7 @@ impl<R> Coordinator<R> {
 
     /// Drops the classic group that `successor` replaces. Its waiting members send their requests again.
     fn retire_classic_group(&mut self, successor: &mut ConsumerGroup<R>, context: &mut EventContext<'_, R>) {
-        let Some((mut classic, bytes)) = self.groups.remove(context.name) else { return };
+        let Some(SizedGroup { group: mut classic, bytes }) = self.classic_groups.remove(context.name) else { return };
         self.bytes -= bytes;
         Arc::make_mut(&mut self.waiting_for_joins).remove(context.name);
         for id in classic.sessions.keys().filter(|id| classic.stored.member(id).is_none()) {
@@ -181,7 +195,7 @@ impl<R> Coordinator<R> {
         event: Event<R>,
         context: &mut EventContext<'_, R>,
     ) {
-        let mut is_valid = true;
+        let mut has_failed_proposal = false;
         match event {
             Event::Tick => group.expire(context),
             Event::Request(request, reply) => {
@@ -196,7 +210,7 @@ impl<R> Coordinator<R> {
                 }
             }
             Event::ProposalFinished { result, .. } => {
-                is_valid = result == ProposalResult::Applied;
+                has_failed_proposal = result != ProposalResult::Applied;
                 match result {
                     ProposalResult::Applied => group.complete_proposal(context),
                     ProposalResult::Refused(refusal) => group.fail_proposal(&refusal.to_string(), context),
@@ -206,12 +220,13 @@ impl<R> Coordinator<R> {
         }
 
         let stored = context.state.groups.get(context.name).and_then(|group| group.members.table());
-        if is_valid && group.is_active(stored.map(Arc::as_ref)) {
+        if !has_failed_proposal && group.is_active(stored.map(Arc::as_ref)) {
             if group.has_queued_requests() {
                 group.run_batch(context);
             }
             return self.put_consumer_group(context.name, group);
         }
+        // The group is dropped. Its waiting requests go to the one that the replicated state has.
         for (reply, request) in group.into_queued() {
             self.dispatch(Event::Request(request, reply), context);
         }
@@ -222,7 +237,7 @@ impl<R> Coordinator<R> {
     /// Handles a heartbeat of the consumer protocol for a group that is classic, empty or missing. A join converts the
     /// group. The classic members notice nothing unless the join is admitted.
     fn convert(&mut self, heartbeat: Box<ConsumerHeartbeat>, reply: R, context: &mut EventContext<'_, R>) {
-        let converted = if self.groups.get(context.name).is_some_and(|(classic, _)| classic.is_proposing) {
+        let converted = if self.is_classic_group_proposing(context.name) {
             Err(Response::consumer_error(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "the group is changing").into())
         } else if heartbeat.request.member_epoch == JOIN_EPOCH {
             ConsumerGroup::converted(&stored_generation(context), context)
@@ -244,13 +259,14 @@ impl<R> Coordinator<R> {
     fn handle_classic_event(&mut self, event: Event<R>, context: &mut EventContext<'_, R>) {
         let all_bytes = self.bytes;
         let bytes_max = self.bytes_max();
-        let (mut group, bytes) = self.take(context);
+        let SizedGroup { mut group, bytes } = self.take_classic_group(context);
         if let Event::Request(Request::Join(_, client), _) = &event
             && group.sessions.is_empty()
         {
             group.creator = client.principal;
         }
         context.creator = group.creator;
+        // The response to a leave waits for its commit only while there is memory for it.
         let leave_bytes = match &event {
             Event::Request(leave @ Request::Leave(_), _) if all_bytes <= bytes_max => Some(leave.bytes()),
             _ => None,
@@ -261,11 +277,11 @@ impl<R> Coordinator<R> {
             Event::Request(Request::Heartbeat(request), reply) => {
                 let error = group.heartbeat(&request, context.now);
                 context.respond(Some(reply), || Response::Heartbeat(HeartbeatResponse { error, ..Default::default() }));
-                return self.put_with_size(context.name, group, bytes);
+                return self.put_sized_group(context.name, SizedGroup { group, bytes });
             }
             Event::Tick => {
                 if !group.expire(context) {
-                    return self.put_with_size(context.name, group, bytes);
+                    return self.put_sized_group(context.name, SizedGroup { group, bytes });
                 }
             }
             Event::Request(Request::Join(request, client), reply) => {
@@ -277,7 +293,7 @@ impl<R> Coordinator<R> {
                 }
             }
             Event::Request(Request::ConsumerHeartbeat(heartbeat), reply) => {
-                self.put_with_size(context.name, group, bytes);
+                self.put_sized_group(context.name, SizedGroup { group, bytes });
                 return self.convert(heartbeat, reply, context);
             }
             Event::Request(Request::Sync(request), reply) => group.sync(request, reply, context),
@@ -286,29 +302,33 @@ impl<R> Coordinator<R> {
         }
 
         group.advance(context);
-        self.put(context.name, group);
+        self.put_classic_group(context.name, group);
     }
 
-    /// Takes the group and its size out of the map, or creates it from the replicated state. The group is reloaded if
+    /// Takes the group out of the map, or creates it from the replicated state. The group is reloaded if
     /// that state has changed unexpectedly, which happens when a proposal with an unknown outcome is applied late.
-    fn take(&mut self, context: &mut EventContext<'_, R>) -> (Group<R>, usize) {
+    fn take_classic_group(&mut self, context: &mut EventContext<'_, R>) -> SizedGroup<R> {
         let stored = stored_generation(context);
-        let (mut group, bytes) =
-            self.groups.remove(context.name).unwrap_or_else(|| (Group::new(stored.clone(), context.now), 0));
+        let SizedGroup { mut group, bytes } = match self.classic_groups.remove(context.name) {
+            Some(active) => active,
+            None => SizedGroup { group: Group::new(stored.clone(), context.now), bytes: 0 },
+        };
         self.bytes -= bytes;
         if !group.is_proposing && group.stored != stored {
             reload(&mut group, "an earlier change was applied late", context);
         }
-        (group, bytes)
+        SizedGroup { group, bytes }
     }
 
-    fn put(&mut self, name: &str, group: Group<R>) {
+    fn put_classic_group(&mut self, name: &str, group: Group<R>) {
         let bytes = name.len() + group.bytes();
-        self.put_with_size(name, group, bytes);
+        self.put_sized_group(name, SizedGroup { group, bytes });
     }
 
-    fn put_with_size(&mut self, name: &str, group: Group<R>, bytes: usize) {
-        let waits = group.is_rebalancing && !group.is_idle();
+    /// Puts a classic group back into the map, unless it is idle.
+    fn put_sized_group(&mut self, name: &str, sized: SizedGroup<R>) {
+        let is_idle = sized.group.is_idle();
+        let waits = sized.group.is_rebalancing && !is_idle;
         if waits != self.waiting_for_joins.contains(name) {
             let names = Arc::make_mut(&mut self.waiting_for_joins);
             if waits {
@@ -318,9 +338,9 @@ impl<R> Coordinator<R> {
             }
         }
 
-        if !group.is_idle() {
-            self.bytes += bytes;
-            self.groups.insert(name.to_owned(), (group, bytes));
+        if !is_idle {
+            self.bytes += sized.bytes;
+            self.classic_groups.insert(name.to_owned(), sized);
         }
     }
 }

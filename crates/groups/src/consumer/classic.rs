@@ -1,10 +1,13 @@
 //! Serves the classic members of a group that uses the consumer protocol, as they occur during a rolling deploy.
 //!
-//! Such a member has its epoch as its generation, and never leads. A heartbeat tells it when to rejoin, its JoinGroup
-//! reports the partitions that it still owns, and its SyncGroup returns those that it may have.
+//! The group never runs a classic rebalance. Each such member moves towards its target alone, in three requests:
+//!
+//! 1. Heartbeat tells it to rejoin, if it must release partitions or can take further ones.
+//! 2. JoinGroup reports the partitions that it still owns. The response has its epoch as the generation, and no leader.
+//! 3. SyncGroup returns the partitions that it may have now.
 
 use super::conversion::{CONVERTIBLE_STRATEGIES, assignor_of, partitions_of, subscription_of};
-use super::draft::Partitions;
+use super::draft::{Partitions, must_release};
 use super::{Admitted, ConsumerGroup};
 use crate::action::EventContext;
 use crate::join::{MEMBERS_MAX, validate_request};
@@ -17,17 +20,25 @@ use seedlog_kafka::messages::{
 };
 use seedlog_state::groups::{ClassicSettings, MemberRow};
 use seedlog_state::refusal::BadGroup;
-use seedlog_state::topics::TopicPartition;
+use seedlog_state::topics::{TopicPartition, Topics};
 use std::time::Duration;
 
+/// A JoinGroup request that waits for the targets of its batch.
 pub(super) struct AdmittedJoin {
     member_id: String,
     strategy: String,
+    /// The partitions that the member says it still owns.
     owned: Partitions,
 }
 
-fn refusal(refusal: BadGroup) -> Box<Response> {
-    Response::join_error(error_code_of(refusal), refusal).into()
+/// A classic assignment strategy, and the subscription that the member has sent for it.
+struct ChosenStrategy {
+    strategy: String,
+    subscription: Subscription,
+}
+
+fn join_refusal(reason: BadGroup) -> Response {
+    Response::join_error(error_code_of(reason), reason)
 }
 
 impl<R> ConsumerGroup<R> {
@@ -42,35 +53,38 @@ impl<R> ConsumerGroup<R> {
         context: &mut EventContext<'_, R>,
     ) -> Result<Admitted, Box<Response>> {
         validate_request(&request)?;
-        let (strategy, subscription) = choose_strategy(&request)?;
+        let ChosenStrategy { strategy, subscription } = choose_strategy(&request)?;
         let JoinGroupRequest { session_timeout_ms, rebalance_timeout_ms, member_id, instance_id, .. } = request;
+        // A new dynamic member gets its id first, and repeats its join with it (KIP-394).
         if member_id.is_empty() && instance_id.is_none() && client.supports_member_id_required {
             return Err(self.offered_ids.offer(client.new_member_id, context.now).into());
         }
 
-        let is_new = member_id.is_empty() || self.offered_ids.contains(&member_id);
+        let may_be_new = member_id.is_empty() || self.offered_ids.contains(&member_id);
         let member_id = if member_id.is_empty() { client.new_member_id } else { member_id };
-        let old = match self.find_classic_member(&member_id, instance_id.as_deref()) {
-            Ok(old) => old.clone(),
-            Err(_) if is_new && self.draft.table().get(&member_id).is_none() => {
-                MemberRow { instance_id, ..MemberRow::default() }
-            }
-            Err(unknown) => return Err(refusal(unknown)),
+        let old_row = if may_be_new && self.draft.table().get(&member_id).is_none() {
+            MemberRow { instance_id, ..MemberRow::default() }
+        } else {
+            self.find_classic_member(&member_id, instance_id.as_deref()).map_err(join_refusal)?.clone()
         };
-        let holder_id = old.instance_id.as_deref().and_then(|it| self.draft.table().static_member_id(it));
-        let predecessor_id = holder_id.filter(|id| *id != member_id).map(str::to_owned);
+        // A static member that has restarted replaces the member that has its instance id.
+        let predecessor_id = match self.static_member_id(old_row.instance_id.as_deref()) {
+            Some(static_id) if static_id != member_id => Some(static_id.to_owned()),
+            _ => None,
+        };
 
         let session_timeout_ms = session_timeout_ms.cast_unsigned();
         let row = MemberRow {
             client_id: client.id,
             client_host: client.host,
             classic: Some(ClassicSettings { session_timeout_ms, strategy: strategy.clone() }),
+            // Old clients send no rebalance timeout, which decodes as -1.
             rebalance_timeout_ms: u32::try_from(rebalance_timeout_ms).unwrap_or(session_timeout_ms),
             subscription: subscription_of(&subscription),
             assignor: assignor_of(&strategy),
-            ..old
+            ..old_row
         };
-        self.store(&member_id, row, predecessor_id.as_deref(), context).map_err(refusal)?;
+        self.store_member(&member_id, row, predecessor_id.as_deref(), context).map_err(join_refusal)?;
         self.offered_ids.remove(&member_id);
         let owned = partitions_of(&subscription.owned, &context.state.topics).collect();
         Ok(Admitted::ClassicJoin(AdmittedJoin { member_id, strategy, owned }))
@@ -81,9 +95,13 @@ impl<R> ConsumerGroup<R> {
         let AdmittedJoin { member_id, strategy, owned } = join;
         self.draft.advance_classic(&member_id, &owned);
         // A later request of the batch may have removed the member.
-        let Some(row) = self.draft.table().get(&member_id) else { return *refusal(BadGroup::UnknownMember) };
+        let Some(row) = self.draft.table().get(&member_id) else { return join_refusal(BadGroup::UnknownMember) };
         let generation = row.epoch.cast_signed();
-        self.set_must_act(&member_id, self.must_rejoin(row), context.now);
+        if self.must_rejoin(row) {
+            self.start_rebalance_timer(&member_id, context.now);
+        } else {
+            self.stop_rebalance_timer(&member_id);
+        }
         Response::Join(JoinGroupResponse {
             generation,
             protocol_type: Some(consumer::PROTOCOL_TYPE.to_owned()),
@@ -94,31 +112,29 @@ impl<R> ConsumerGroup<R> {
     }
 
     pub(super) fn classic_sync(&self, request: &SyncGroupRequest, context: &EventContext<'_, R>) -> Response {
-        let row = match self.check_generation(&request.member_id, request.instance_id.as_deref(), request.generation) {
+        let row = match self.find_current_member(&request.member_id, request.instance_id.as_deref(), request.generation)
+        {
             Ok(row) => row,
             Err(refusal) => return Response::sync_error(error_code_of(refusal)),
         };
-        let assigned: Vec<&TopicPartition> = row.assigned.keys().collect();
-        let of_topic = |same_topic: &[&TopicPartition]| {
-            let name = context.state.topics.get(same_topic[0].topic)?.name.to_string();
-            Some(ByTopic { name, partitions: same_topic.iter().map(|it| it.number.cast_signed()).collect() })
-        };
-        let topics = assigned.chunk_by(|a, b| a.topic == b.topic).filter_map(of_topic).collect();
         Response::Sync(SyncGroupResponse {
             protocol_type: Some(consumer::PROTOCOL_TYPE.to_owned()),
             protocol: row.classic.as_ref().map(|classic| classic.strategy.clone()),
-            assignment: Assignment { topics, ..Assignment::default() }.to_bytes(),
+            assignment: classic_assignment(row, &context.state.topics).to_bytes(),
             ..Default::default()
         })
     }
 
     pub(super) fn classic_heartbeat(&mut self, request: &HeartbeatRequest, now: Duration) -> Response {
         let id = &request.member_id;
-        let error = match self.check_generation(id, request.instance_id.as_deref(), request.generation) {
-            Ok(row) => {
-                let must_rejoin = self.must_rejoin(row);
-                self.set_must_act(id, must_rejoin, now);
-                if must_rejoin { ErrorCode::REBALANCE_IN_PROGRESS } else { ErrorCode::NONE }
+        let error = match self.find_current_member(id, request.instance_id.as_deref(), request.generation) {
+            Ok(row) if self.must_rejoin(row) => {
+                self.start_rebalance_timer(id, now);
+                ErrorCode::REBALANCE_IN_PROGRESS
+            }
+            Ok(_) => {
+                self.stop_rebalance_timer(id);
+                ErrorCode::NONE
             }
             Err(refusal) => error_code_of(refusal),
         };
@@ -133,20 +149,25 @@ impl<R> ConsumerGroup<R> {
 
         let mut response = LeaveGroupResponse::default();
         for LeavingMember { member_id, instance_id, .. } in request.members {
-            let table = self.draft.table();
-            let static_id = instance_id.as_deref().and_then(|instance_id| table.static_member_id(instance_id));
-            let id = static_id.filter(|_| member_id.is_empty()).unwrap_or(&member_id).to_owned();
-            let error = match table.find_member(&id, instance_id.as_deref()) {
-                Ok(_) => {
-                    self.remove(&id);
-                    ErrorCode::NONE
-                }
-                Err(_) if self.offered_ids.remove(&id) => ErrorCode::NONE,
-                Err(refusal) => error_code_of(refusal),
-            };
+            let error = self.remove_leaving_member(&member_id, instance_id.as_deref());
             response.members.push(LeftMember { member_id, instance_id, error });
         }
         Response::Leave(response)
+    }
+
+    fn remove_leaving_member(&mut self, member_id: &str, instance_id: Option<&str>) -> ErrorCode {
+        // An administrator names a static member only by its instance id.
+        let id = match self.static_member_id(instance_id) {
+            Some(static_id) if member_id.is_empty() => static_id.to_owned(),
+            _ => member_id.to_owned(),
+        };
+        if let Err(refusal) = self.draft.table().find_member(&id, instance_id) {
+            // A member may leave before it has joined with the id that it was offered.
+            let was_offered = self.offered_ids.remove(&id);
+            return if was_offered { ErrorCode::NONE } else { error_code_of(refusal) };
+        }
+        self.remove_member(&id);
+        ErrorCode::NONE
     }
 
     fn find_classic_member(&self, id: &str, instance_id: Option<&str>) -> Result<&MemberRow, BadGroup> {
@@ -154,31 +175,50 @@ impl<R> ConsumerGroup<R> {
         if row.classic.is_some() { Ok(row) } else { Err(BadGroup::UnknownMember) }
     }
 
-    fn check_generation(&self, id: &str, instance_id: Option<&str>, generation: i32) -> Result<&MemberRow, BadGroup> {
+    /// Finds the sender of a request that must have the member's epoch as its generation.
+    fn find_current_member(
+        &self,
+        id: &str,
+        instance_id: Option<&str>,
+        generation: i32,
+    ) -> Result<&MemberRow, BadGroup> {
         let row = self.find_classic_member(id, instance_id)?;
         let given = generation.cast_unsigned();
         if given == row.epoch { Ok(row) } else { Err(BadGroup::Generation { given, current: row.epoch }) }
     }
 
-    /// Whether the member has partitions to release, or can take further ones.
     fn must_rejoin(&self, row: &MemberRow) -> bool {
-        !row.revoking.is_empty()
-            || row.assigned.keys().any(|partition| !row.target.contains(partition))
-            || row.target.iter().any(|partition| !self.draft.is_held(partition))
+        let can_take_more = row.target.iter().any(|partition| !self.draft.is_held(partition));
+        must_release(row) || can_take_more
     }
 }
 
-/// The first of the member's strategies that the coordinator can stand in for, and the subscription for it.
-fn choose_strategy(request: &JoinGroupRequest) -> Result<(String, Subscription), Box<Response>> {
-    let chosen = request.protocols.iter().find(|protocol| assignor_of(&protocol.name).is_some());
-    let chosen = chosen.filter(|_| request.protocol_type == consumer::PROTOCOL_TYPE);
-    chosen.and_then(|it| Some((it.name.clone(), consumer::decode(&it.subscription)?))).ok_or_else(|| {
-        let own: Vec<&String> = request.protocols.iter().map(|protocol| &protocol.name).collect();
-        let reason = format!(
-            "the member has {} strategies {own:?}, but the group uses the consumer protocol; set group.protocol=consumer, \
-             or one of the strategies {CONVERTIBLE_STRATEGIES:?}",
-            request.protocol_type
-        );
-        Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason).into()
-    })
+/// The member's assigned partitions by topic name. Those of deleted topics are left out.
+fn classic_assignment(row: &MemberRow, topics: &Topics) -> Assignment {
+    let assigned: Vec<&TopicPartition> = row.assigned.keys().collect();
+    let mut assignment = Assignment::default();
+    for same_topic in assigned.chunk_by(|a, b| a.topic == b.topic) {
+        let Some(topic) = topics.get(same_topic[0].topic) else { continue };
+        let partitions = same_topic.iter().map(|partition| partition.number.cast_signed()).collect();
+        assignment.topics.push(ByTopic { name: topic.name.to_string(), partitions });
+    }
+    assignment
+}
+
+/// Chooses the first of the member's strategies for which the coordinator has an assignor.
+fn choose_strategy(request: &JoinGroupRequest) -> Result<ChosenStrategy, Box<Response>> {
+    if request.protocol_type == consumer::PROTOCOL_TYPE
+        && let Some(protocol) = request.protocols.iter().find(|protocol| assignor_of(&protocol.name).is_some())
+        && let Some(subscription) = consumer::decode::<Subscription>(&protocol.subscription)
+    {
+        return Ok(ChosenStrategy { strategy: protocol.name.clone(), subscription });
+    }
+
+    let own: Vec<&String> = request.protocols.iter().map(|protocol| &protocol.name).collect();
+    let reason = format!(
+        "the member has {} strategies {own:?}, but the group uses the consumer protocol; set group.protocol=consumer, \
+         or one of the strategies {CONVERTIBLE_STRATEGIES:?}",
+        request.protocol_type
+    );
+    Err(Response::join_error(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, reason).into())
 }

@@ -208,6 +208,11 @@ impl FreePartitions<'_> {
     }
 }
 
+/// Whether the member holds a partition that is being revoked, or that has left its target.
+pub(super) fn must_release(row: &MemberRow) -> bool {
+    !row.revoking.is_empty() || row.assigned.keys().any(|partition| !row.target.contains(partition))
+}
+
 /// Whether the member reports no partition that it may not keep. Comparing with the revoked partitions would not
 /// suffice, because a classic member reports a deleted topic under the name of its successor.
 fn owns_only_assigned(row: &MemberRow, owned: &Partitions) -> bool {

@@ -1,7 +1,7 @@
 //! Handles ConsumerGroupHeartbeat, with which a member joins, leaves, changes its subscription and reports the
 //! partitions that it owns.
 
-use super::draft::Partitions;
+use super::draft::{Partitions, must_release};
 use super::{Admitted, ConsumerGroup, DELETED_TOPIC};
 use crate::action::EventContext;
 use crate::join::NAME_BYTES_MAX;
@@ -21,18 +21,21 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The same for a member that waits for partitions, or gives some up.
 const MOVING_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
+/// A heartbeat that waits for the targets of its batch.
 pub(super) struct AdmittedHeartbeat {
     member_id: String,
     /// The epoch in the request.
     epoch: u32,
     /// Whether the sender knows the member's current assignment, so that it may advance.
     is_current: bool,
+    /// The request has all fields, so the response must have the assignment.
     is_full: bool,
+    /// The partitions that the member says it owns. `None` if it has left out the list.
     owned: Option<Partitions>,
 }
 
-fn refusal(refusal: BadGroup) -> Box<Response> {
-    Response::consumer_error(error_code_of(refusal), refusal).into()
+fn heartbeat_refusal(reason: BadGroup) -> Response {
+    Response::consumer_error(error_code_of(reason), reason)
 }
 
 impl<R> ConsumerGroup<R> {
@@ -49,7 +52,7 @@ impl<R> ConsumerGroup<R> {
         let member_id = request.member_id.clone();
         let epoch = request.member_epoch.cast_unsigned();
         let predecessor_id = match request.member_epoch {
-            LEAVE_EPOCH | STATIC_LEAVE_EPOCH => return self.leave(request, context.now).map(Admitted::Responded),
+            LEAVE_EPOCH | STATIC_LEAVE_EPOCH => return self.leave(request).map(Admitted::Responded),
             JOIN_EPOCH => self.check_join(request)?,
             _ => {
                 self.check_epoch(request)?;
@@ -61,13 +64,14 @@ impl<R> ConsumerGroup<R> {
         let admitted = AdmittedHeartbeat {
             is_current: old.is_none_or(|old| old.epoch == epoch || old.is_away),
             is_full: request.is_full(),
-            owned: request.owned.as_deref().map(from_message),
+            owned: request.owned.as_deref().map(decode_partitions),
             member_id,
             epoch,
         };
         if old.is_none() || request.is_full() || has_settings(&heartbeat) {
             let row = with_settings(old.cloned().unwrap_or_default(), heartbeat);
-            self.store(&admitted.member_id, row, predecessor_id.as_deref(), context).map_err(refusal)?;
+            self.store_member(&admitted.member_id, row, predecessor_id.as_deref(), context)
+                .map_err(heartbeat_refusal)?;
         }
         Ok(Admitted::Heartbeat(admitted))
     }
@@ -78,10 +82,10 @@ impl<R> ConsumerGroup<R> {
         if let Some(known) = table.get(&request.member_id) {
             // The member repeats its join, or has given up its partitions.
             let is_same = known.classic.is_none() && known.instance_id == request.instance_id;
-            return if is_same { Ok(None) } else { Err(refusal(BadGroup::UnknownMember)) };
+            return if is_same { Ok(None) } else { Err(heartbeat_refusal(BadGroup::UnknownMember).into()) };
         }
 
-        let holder_id = request.instance_id.as_deref().and_then(|instance_id| table.static_member_id(instance_id));
+        let holder_id = self.static_member_id(request.instance_id.as_deref());
         // A classic static member never says that it leaves.
         if holder_id.and_then(|id| table.get(id)).is_some_and(|holder| holder.classic.is_none() && !holder.is_away) {
             let reason = "another member has this instance id, until it leaves or its session expires";
@@ -91,8 +95,11 @@ impl<R> ConsumerGroup<R> {
     }
 
     fn find_sender(&self, request: &ConsumerGroupHeartbeatRequest) -> Result<&MemberRow, Box<Response>> {
-        let row = self.draft.table().find_member(&request.member_id, request.instance_id.as_deref());
-        row.and_then(|row| if row.classic.is_none() { Ok(row) } else { Err(BadGroup::UnknownMember) }).map_err(refusal)
+        match self.draft.table().find_member(&request.member_id, request.instance_id.as_deref()) {
+            Ok(row) if row.classic.is_none() => Ok(row),
+            Ok(_) => Err(heartbeat_refusal(BadGroup::UnknownMember).into()),
+            Err(reason) => Err(heartbeat_refusal(reason).into()),
+        }
     }
 
     /// Accepts the member's current epoch, and the previous one, which means that a response was lost.
@@ -107,14 +114,14 @@ impl<R> ConsumerGroup<R> {
         Err(Response::consumer_error(ErrorCode::FENCED_MEMBER_EPOCH, reason).into())
     }
 
-    fn leave(&mut self, request: &ConsumerGroupHeartbeatRequest, now: Duration) -> Result<Response, Box<Response>> {
+    fn leave(&mut self, request: &ConsumerGroupHeartbeatRequest) -> Result<Response, Box<Response>> {
         let id = &request.member_id;
         let is_static = self.find_sender(request)?.instance_id.is_some();
         if request.member_epoch == LEAVE_EPOCH {
-            self.remove(id);
+            self.remove_member(id);
         } else if is_static {
             self.draft.mark_away(id);
-            self.set_must_act(id, false, now);
+            self.stop_rebalance_timer(id);
         } else {
             let reason = format!("only a static member can leave with epoch {STATIC_LEAVE_EPOCH}");
             return Err(Response::consumer_error(ErrorCode::INVALID_REQUEST, reason).into());
@@ -131,14 +138,14 @@ impl<R> ConsumerGroup<R> {
         let AdmittedHeartbeat { member_id, epoch, is_current, is_full, owned } = heartbeat;
         // A later request of the batch may have removed the member, and a copy of this one may have advanced it.
         let Some(row) = self.draft.table().get(&member_id).filter(|row| !row.is_away) else {
-            return *refusal(BadGroup::UnknownMember);
+            return heartbeat_refusal(BadGroup::UnknownMember);
         };
         let old_epoch = row.epoch;
         if is_current && !row.is_reconciled() && (epoch == old_epoch || row.held().next().is_none()) {
             self.draft.advance(&member_id, owned.as_ref());
         }
 
-        let Some(row) = self.draft.table().get(&member_id) else { return *refusal(BadGroup::UnknownMember) };
+        let Some(row) = self.draft.table().get(&member_id) else { return heartbeat_refusal(BadGroup::UnknownMember) };
         let is_settled = row.is_reconciled() && self.waits_for_patterns_since.is_none();
         let interval = if is_settled { HEARTBEAT_INTERVAL } else { MOVING_HEARTBEAT_INTERVAL };
         let has_news = is_full || row.epoch != epoch;
@@ -146,16 +153,19 @@ impl<R> ConsumerGroup<R> {
             member_id: Some(member_id.clone()),
             member_epoch: row.epoch.cast_signed(),
             heartbeat_interval_ms: interval.min(context.session_timeout / 3).as_millis() as i32,
-            assignment: has_news.then(|| Tagged(TopicList { topics: to_message(row.assigned.keys()) })),
+            assignment: has_news.then(|| Tagged(TopicList { topics: encode_partitions(row.assigned.keys()) })),
             ..Default::default()
         };
 
         let has_advanced = row.epoch != old_epoch;
-        let must_release = row.held().any(|partition| !row.target.contains(partition)) || !row.revoking.is_empty();
-        if has_advanced {
-            self.set_must_act(&member_id, false, context.now);
+        let has_partitions_to_release = must_release(row);
+        // Each step of the member gets a whole rebalance timeout.
+        if has_advanced || !has_partitions_to_release {
+            self.stop_rebalance_timer(&member_id);
         }
-        self.set_must_act(&member_id, must_release, context.now);
+        if has_partitions_to_release {
+            self.start_rebalance_timer(&member_id, context.now);
+        }
         Response::ConsumerHeartbeat(response)
     }
 }
@@ -196,7 +206,7 @@ fn with_settings(mut row: MemberRow, heartbeat: ConsumerHeartbeat) -> MemberRow 
     row
 }
 
-fn from_message(topics: &[PartitionsById]) -> Partitions {
+fn decode_partitions(topics: &[PartitionsById]) -> Partitions {
     let mut partitions = Partitions::new();
     for PartitionsById { topic_id, partitions: numbers } in topics {
         let topic = TopicId::try_from(*topic_id).unwrap_or(DELETED_TOPIC);
@@ -205,7 +215,7 @@ fn from_message(topics: &[PartitionsById]) -> Partitions {
     partitions
 }
 
-fn to_message<'a>(partitions: impl Iterator<Item = &'a TopicPartition>) -> Vec<PartitionsById> {
+fn encode_partitions<'a>(partitions: impl Iterator<Item = &'a TopicPartition>) -> Vec<PartitionsById> {
     let partitions: Vec<&TopicPartition> = partitions.collect();
     let of_topic = |same_topic: &[&TopicPartition]| PartitionsById {
         topic_id: same_topic[0].topic.into(),

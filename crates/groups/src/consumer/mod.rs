@@ -26,7 +26,7 @@ use crate::offered_ids::OfferedIds;
 use draft::Draft;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::HeartbeatRequest;
-use seedlog_state::groups::{GroupChange, MemberRow, MemberTable};
+use seedlog_state::groups::{GroupChange, MemberRow, MemberTable, TopicSubscription};
 use seedlog_state::invariants::{BrokenInvariant, require};
 use seedlog_state::refusal::BadGroup;
 use std::collections::BTreeMap;
@@ -123,7 +123,7 @@ impl<R> ConsumerGroup<R> {
     /// Renews the session of the sender, and adds the request to the next batch.
     pub fn enqueue(&mut self, request: Request, reply: R, now: Duration) {
         let is_away = self.draft.table().get(request.member_id()).is_some_and(|row| row.is_away);
-        if let Some(timers) = self.timers.get_mut(request.member_id()).filter(|_| !is_away) {
+        if !is_away && let Some(timers) = self.timers.get_mut(request.member_id()) {
             timers.last_seen = now;
         }
         self.request_bytes += request.bytes();
@@ -137,12 +137,16 @@ impl<R> ConsumerGroup<R> {
             return;
         }
 
-        let rows = self.draft.table().rows().zip(&self.timers);
-        let expired = rows.filter_map(|(row, (id, timers))| Some((id.clone(), timers.timeout_reason(row, context)?)));
-        let expired: Vec<(String, &str)> = expired.collect();
+        // Rows and timers are both sorted by member id.
+        let mut expired = Vec::new();
+        for (row, (id, timers)) in self.draft.table().rows().zip(&self.timers) {
+            if let Some(reason) = timers.timeout_reason(row, context) {
+                expired.push((id.clone(), reason));
+            }
+        }
         for (id, reason) in &expired {
             context.log_removal(id, reason);
-            self.remove(id);
+            self.remove_member(id);
         }
         if !expired.is_empty() {
             self.run_batch(context);
@@ -206,12 +210,23 @@ impl<R> ConsumerGroup<R> {
     /// A pattern is resolved for each member at its own heartbeat, so one member finds a new topic first. The assignor
     /// waits for the others, or that member would get all partitions only to give most of them up again.
     fn must_wait_for_patterns(&mut self, now: Duration) -> bool {
-        let mut matches_by_pattern = BTreeMap::new();
-        let subscriptions = self.draft.table().rows().filter(|row| !row.is_away).map(|row| &row.subscription);
-        let mut with_pattern = subscriptions.filter(|subscription| !subscription.pattern.is_empty());
-        let is_agreed = with_pattern
-            .all(|it| *matches_by_pattern.entry(&it.pattern).or_insert(&it.matched_topics) == &it.matched_topics);
-        !is_agreed && now < *self.waits_for_patterns_since.get_or_insert(now) + PATTERN_WAIT_MAX
+        if self.patterns_agree() {
+            return false;
+        }
+        let since = *self.waits_for_patterns_since.get_or_insert(now);
+        now < since + PATTERN_WAIT_MAX
+    }
+
+    /// Whether all running members with the same pattern have found the same topics.
+    fn patterns_agree(&self) -> bool {
+        let mut topics_by_pattern = BTreeMap::new();
+        for row in self.draft.table().rows().filter(|row| !row.is_away) {
+            let TopicSubscription { pattern, matched_topics, .. } = &row.subscription;
+            if !pattern.is_empty() && *topics_by_pattern.entry(pattern).or_insert(matched_topics) != matched_topics {
+                return false;
+            }
+        }
+        true
     }
 
     fn admit(&mut self, request: Request, context: &mut EventContext<'_, R>) -> Admitted {
@@ -253,7 +268,7 @@ impl<R> ConsumerGroup<R> {
     ///
     /// # Errors
     /// If the group would exceed a limit.
-    fn store(
+    fn store_member(
         &mut self,
         id: &str,
         row: MemberRow,
@@ -270,15 +285,25 @@ impl<R> ConsumerGroup<R> {
         Ok(())
     }
 
-    fn remove(&mut self, id: &str) {
+    fn remove_member(&mut self, id: &str) {
         self.draft.remove(id);
         self.timers.remove(id);
     }
 
-    /// Starts the member's rebalance timeout if it `must_act` and the timeout is not running yet, and otherwise ends it.
-    fn set_must_act(&mut self, id: &str, must_act: bool, now: Duration) {
+    fn static_member_id(&self, instance_id: Option<&str>) -> Option<&str> {
+        self.draft.table().static_member_id(instance_id?)
+    }
+
+    /// Gives the member its rebalance timeout to release partitions or to rejoin. A running timer continues.
+    fn start_rebalance_timer(&mut self, id: &str, now: Duration) {
         if let Some(timers) = self.timers.get_mut(id) {
-            timers.asked_at = must_act.then(|| timers.asked_at.unwrap_or(now));
+            timers.asked_at.get_or_insert(now);
+        }
+    }
+
+    fn stop_rebalance_timer(&mut self, id: &str) {
+        if let Some(timers) = self.timers.get_mut(id) {
+            timers.asked_at = None;
         }
     }
 }
