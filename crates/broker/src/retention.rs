@@ -139,17 +139,14 @@ impl TrimPointFinder {
                     PartitionRetention { partition, location, bytes_max: retention.bytes_max, aged_index };
                 let cache =
                     self.cache.entry(id).or_insert(PartitionCache { first_offset, ..PartitionCache::default() });
-                // A trim stops at an open transaction. Its end is a new entry, which triggers another search.
-                match partition_retention
-                    .trim_point(reader, index, cache)
-                    .map(|point| point.min(partition.stable_end()))
-                {
+                match partition_retention.trim_point(reader, index, cache) {
                     Ok(point) if point <= first_offset => continue,
                     Ok(point) => found.points.push((id, point, retention)),
                     // A relocation has moved the records, and the next search finds them.
                     Err(ReadError::Trimmed { .. } | ReadError::Purged { .. }) => {}
                     Err(error) => found.unreadable = Some(error),
                 }
+                // Search again even without a new entry, because the trim may fail, or the read has failed.
                 self.settled_at = None;
             }
         }
@@ -163,7 +160,8 @@ impl PartitionRetention<'_> {
     fn trim_point(&self, reader: &Reader, index: u64, cache: &mut PartitionCache) -> Result<u64, ReadError> {
         let by_age = self.age_point(reader, cache)?;
         let by_size = self.size_point(reader, index, cache)?;
-        Ok(by_age.max(by_size))
+        // A trim stops at an open transaction. Its end is a new entry, which triggers another search.
+        Ok(by_age.max(by_size).min(self.partition.stable_end()))
     }
 
     fn age_point(&self, reader: &Reader, cache: &mut PartitionCache) -> Result<u64, ReadError> {

@@ -6,7 +6,7 @@
 
 use crate::cleaner::compaction::Compactor;
 use crate::cleaner::entry_size::usual_entry_bytes;
-use crate::cleaner::relocation::propose_all;
+use crate::cleaner::propose::propose_all;
 use crate::status::{BrokerStatus, TooFewExtents};
 use seedlog_raft::{Node, ProposeError, QuorumDiskRoom};
 use seedlog_runtime::clock::{self, Instant};

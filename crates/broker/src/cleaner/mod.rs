@@ -8,6 +8,7 @@ pub(crate) mod compaction;
 pub(crate) mod entry_size;
 pub(crate) mod erasure;
 pub(crate) mod held_back;
+mod propose;
 pub(crate) mod relocation;
 
 use crate::cleaner::compaction::Compactor;
@@ -61,10 +62,10 @@ async fn take_turns(node: &Node, status: &BrokerStatus, relocator: &mut Relocato
     let began = clock::now();
     let step = relocator.step(compactor).await.unwrap_or_else(|error| {
         tracing::debug!(%error, "cannot relocate records now; trying again");
-        RelocationOutcome::Idle(None)
+        RelocationOutcome::Idle
     });
     let has_relocated = matches!(step, RelocationOutcome::Relocated);
-    let held_back = if let RelocationOutcome::Idle(held_back) = step { held_back } else { None };
+    let held_back = if let RelocationOutcome::HeldBack(report) = step { Some(report) } else { None };
     status.held_back.send(held_back.or_else(|| compactor.held_back()).or_else(|| relocator.oversize()));
 
     // While both have work, each gets about half of the time.

@@ -163,10 +163,10 @@ impl Compactor {
     pub fn held_back(&self) -> Option<HeldBackSpace> {
         let member = self.node.awaited_member()?;
         let has_work = self.running.is_some() || self.schedule.due_since().is_some();
-        let needs_ranges =
+        let has_too_many_ranges =
             self.node.applied().state.topics.range_count() > self.node.config().limits.range_cleaning_threshold();
         let obstacle = CleanerObstacle::Member { node_id: member.node_id };
-        (has_work && !needs_ranges).then_some(HeldBackSpace { obstacle, dead_bytes: 0, topics: Vec::new() })
+        (has_work && !has_too_many_ranges).then(|| HeldBackSpace::new(obstacle, 0))
     }
 
     /// Collects the input for the schedule. Returns `None` if there is nothing to compact.
@@ -203,7 +203,9 @@ impl Compactor {
         let Some(input) = self.schedule_input().await else { return };
 
         let mut schedule = std::mem::take(&mut self.schedule);
-        (self.round, self.schedule) = blocking(move || (schedule.plan_round(&input), schedule)).await;
+        let (round, schedule) = blocking(move || (schedule.plan_round(&input), schedule)).await;
+        self.round = round;
+        self.schedule = schedule;
         self.live_bytes = self.node.monitor().live_bytes();
     }
 
@@ -220,7 +222,7 @@ impl Compactor {
         }
 
         let plan = self.pass_plan(scheduled.cleanable_end, scheduled.expired_end);
-        let pass = match scheduled.aborted.clone() {
+        let pass = match scheduled.aborted_offsets.clone() {
             Some(offsets) => CompactionPass::without_keys(&scheduled.partition, plan, offsets),
             None => CompactionPass::new(&scheduled.partition, plan),
         };

@@ -29,12 +29,11 @@ pub(super) struct ScheduledPass {
     /// The tombstones before this offset have expired, and may be removed.
     pub expired_end: u64,
     /// Set for a pass that removes only the aborted transactions among these offsets.
-    pub aborted: Option<Range<u64>>,
+    pub aborted_offsets: Option<Range<u64>>,
     /// Urgent passes run first and are not throttled.
     pub is_urgent: bool,
     dirty_ratio: f64,
-    /// When the pass first became due.
-    since: Instant,
+    due_since: Instant,
 }
 
 /// What the leader remembers about the compacted partitions.
@@ -99,6 +98,7 @@ impl CompactionSchedule {
     /// Returns the passes that are due: first the urgent ones, dirtiest first, and then the others, longest waiting
     /// first. Blocks on disk reads.
     pub fn plan_round(&mut self, input: &ScheduleInput) -> VecDeque<ScheduledPass> {
+        // Only the partitions that are visited below keep their schedule.
         let mut earlier = std::mem::take(&mut self.by_partition);
         let mut round = Vec::new();
         self.debts.pay(input.now);
@@ -129,7 +129,7 @@ impl CompactionSchedule {
         self.add_passes_without_keys(input, &mut earlier, &mut round);
 
         let priority = |scheduled: &ScheduledPass| if scheduled.is_urgent { scheduled.dirty_ratio } else { -1.0 };
-        round.sort_by(|a, b| priority(b).total_cmp(&priority(a)).then(a.since.cmp(&b.since)));
+        round.sort_by(|a, b| priority(b).total_cmp(&priority(a)).then(a.due_since.cmp(&b.due_since)));
         round.into()
     }
 
@@ -162,10 +162,10 @@ impl CompactionSchedule {
                     partition: stretch.partition,
                     cleanable_end: stretch.offsets.end,
                     expired_end: 0,
-                    aborted: Some(stretch.offsets),
+                    aborted_offsets: Some(stretch.offsets),
                     is_urgent: true,
                     dirty_ratio: 1.0,
-                    since: input.now,
+                    due_since: input.now,
                 });
             }
             ranges -= stretch.ranges;
@@ -241,14 +241,14 @@ impl PartitionSchedule {
         debts: &WriteDebts,
     ) -> Result<Option<ScheduledPass>, ReadError> {
         let PartitionState { first_offset, compaction, .. } = *partition;
-        // `allowed` are the records past the minimum lag. They are still spared unless they are too old for that
-        // (`aged`), or beyond the size limit for spared records (`excess_bytes`).
-        let allowed = self.cache.cleanable(input, partition, settings.lag_ms_min)?;
-        let aged = self.cache.cleanable(input, partition, spared.age_ms_max.max(settings.lag_ms_min))?;
-        let excess_bytes = partition.dirty_bytes().saturating_sub(spared.bytes_max).min(allowed.bytes);
-        let cleanable_bytes = aged.bytes.max(excess_bytes);
+        // A record past the minimum lag is still spared, unless it is too old for that, or exceeds the size limit for
+        // spared records.
+        let past_lag = self.cache.cleanable(input, partition, settings.lag_ms_min)?;
+        let too_old = self.cache.cleanable(input, partition, spared.age_ms_max.max(settings.lag_ms_min))?;
+        let excess_bytes = partition.dirty_bytes().saturating_sub(spared.bytes_max).min(past_lag.bytes);
+        let cleanable_bytes = too_old.bytes.max(excess_bytes);
 
-        let has_dirty = aged.end > partition.dirty_offsets().start || excess_bytes > 0;
+        let has_dirty = too_old.end > partition.dirty_offsets().start || excess_bytes > 0;
         let dirty_ratio = cleanable_bytes as f64 / cleanable_bytes.saturating_add(compaction.clean_bytes).max(1) as f64;
         let is_dirty = has_dirty && dirty_ratio >= settings.dirty_ratio_min;
         self.dirty_since = is_dirty.then(|| self.dirty_since.unwrap_or(input.now));
@@ -260,32 +260,34 @@ impl PartitionSchedule {
         // of later tombstones begins only after it.
         let expired_end = compaction.expired_end(&input.state.ages, settings.tombstone_retention_ms);
         let has_expired = expired_end > 0 && compaction.clean_end > first_offset;
+
+        // Only the maximum lag justifies a pass that would rewrite much to remove little.
         let is_wanted = is_urgent || has_waited || has_expired;
         let is_affordable = debts.allows_pass(partition.id, cleanable_bytes, compaction.clean_bytes);
         if !(is_overdue || (is_wanted && is_affordable)) {
             return Ok(None);
         }
 
-        let mut cleanable_end = aged.end;
-        if excess_bytes > aged.bytes {
+        let mut cleanable_end = too_old.end;
+        if excess_bytes > too_old.bytes {
             let location = input.state.topics.location(partition.id);
             cleanable_end =
-                input.reader.start_of_last_bytes(partition, &location, aged.end..allowed.end, spared.bytes_max)?;
+                input.reader.start_of_last_bytes(partition, &location, too_old.end..past_lag.end, spared.bytes_max)?;
         }
         // The sizes are estimates, so the excess bytes may turn out to contain no record.
         if cleanable_end <= partition.dirty_offsets().start && !has_expired {
             return Ok(None);
         }
 
-        let since = *self.due_since.get_or_insert(input.now);
+        let due_since = *self.due_since.get_or_insert(input.now);
         Ok(Some(ScheduledPass {
             partition: *partition,
             cleanable_end,
             expired_end,
-            aborted: None,
+            aborted_offsets: None,
             is_urgent,
             dirty_ratio,
-            since,
+            due_since,
         }))
     }
 }
@@ -361,6 +363,7 @@ pub(crate) fn shortest_awaited_age_ms(state: &State) -> Option<u64> {
     for CompactedPartition { partition, settings, spared } in compacted_partitions(state) {
         if !partition.dirty_offsets().is_empty() {
             let lags = [settings.lag_ms_min, settings.lag_ms_max, spared.age_ms_max];
+            // 0 is reached at once, and `i64::MAX` means never.
             ages.extend(lags.into_iter().filter(|lag_ms| (1..i64::MAX.cast_unsigned()).contains(lag_ms)));
         }
         if partition.compaction.waiting_tombstones.is_some() {
