@@ -83,7 +83,7 @@ impl Node {
         let mut entries = store.log_entries(range, entries_bytes_max()).await.map_err(|error| error.to_string())?;
         if let Some(first) = entries.first_mut().filter(|_| needs_exact_time) {
             self.wait_until_durable(Some(first.id)).await.map_err(|error| error.to_string())?;
-            first.time_ms = store.append_time_ms(first.id.index).await?;
+            first.time_ms = store.append_time_ms(first.id.index).await.map_err(|error| error.to_string())?;
         }
         Ok(entries)
     }

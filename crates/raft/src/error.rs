@@ -30,6 +30,12 @@ pub enum StartError {
     Raft(String),
 }
 
+impl StartError {
+    pub(crate) fn raft(error: impl std::fmt::Display) -> StartError {
+        StartError::Raft(error.to_string())
+    }
+}
+
 /// The last known leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {

@@ -68,6 +68,7 @@ pub use config::{HEARTBEAT_MS, NodeConfig};
 pub use error::{ChangeError, LeaderHint, ProposeError, ReadError, StartError, StoppedBeforeReady};
 pub use leader::{AttemptError, KnownLeader};
 pub use membership::lagging::AwaitedMember;
+pub use membership::level::UnsupportedLevel;
 pub use membership::watcher::ClusterWatcher;
 pub use membership::{Membership, VOTERS_MAX};
 pub use monitor::Monitor;
@@ -84,8 +85,8 @@ pub use peer::report::PeerReport;
 pub use peer::{
     AppliedEntry, CoordinatorCall, CoordinatorHandler, PEER_SERVICE, add_entries_service, add_peer_service,
 };
-pub use propose::PendingProposal;
 pub use propose::admission::EntryDraft;
+pub use propose::pending::PendingProposal;
 pub use readiness::NotReadyReason;
 pub use repair::context::{StartContext, StartupRepairStatus};
 pub use repair::counters::{RepairCounters, RepairCounts};
@@ -99,6 +100,7 @@ pub use storage::partition_watch::PartitionWatch;
 pub use storage::reserve::bytes_beside_relocation;
 pub use storage::small_files::check_small_files;
 pub use storage::sync_latency::SyncLatency;
+pub use storage::vote::SaveVoteError;
 pub use telemetry::trace_events::{TraceEvent, TraceEventKind};
 pub use telemetry::write_metrics::WritePathMetrics;
 pub use types::Peer;

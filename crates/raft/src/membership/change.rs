@@ -19,7 +19,6 @@ use seedlog_runtime::{clock, select};
 use seedlog_state::FeatureLevel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::MutexGuard;
 
@@ -28,8 +27,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a change waits for another change to finish. Together with [`CHANGE_TIMEOUT`], this is not longer than a
 /// forwarding node waits.
 const LOCK_WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long a transfer waits for the new leader.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request looks for a leader that accepts it.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The right to change the membership. A change of voters takes two log entries. Without this lock, another task could
 /// see only the first entry, and try to finish a change that is not abandoned.
@@ -103,7 +102,7 @@ impl Membership {
         Box::pin(async move {
             let actions = self.node.audit(vec![DestructiveAction::of_change(&change, &self.node)]);
             let attempt = |known_leader| self.attempt_change(known_leader, change.clone());
-            let changed = self.node.call_leader(clock::now() + TRANSFER_TIMEOUT, attempt).await;
+            let changed = self.node.call_leader(clock::now() + LEADER_WAIT_MAX, attempt).await;
             actions
                 .end(&changed, |error| !matches!(error, ChangeError::Unknown { .. } | ChangeError::OtherLeads { .. }));
             changed
@@ -193,7 +192,7 @@ impl Membership {
     pub(crate) async fn lock_changes(&self) -> Result<ChangeLock<'_>, ChangeError> {
         let locked = async {
             let lock = self.node.group.membership.change_lock.lock().await;
-            self.last_change_committed().await;
+            self.wait_for_last_change().await;
             ChangeLock(lock)
         };
         clock::timeout(LOCK_WAIT_MAX, locked).await.map_err(|_| ChangeError::InProgress)
@@ -201,7 +200,7 @@ impl Membership {
 
     /// Returns when the newest membership and an entry of this leader's term are committed, or when this node does not
     /// lead. openraft refuses every change before that.
-    async fn last_change_committed(&self) {
+    async fn wait_for_last_change(&self) {
         // The metrics serve only as a wake-up signal. They may not show yet that this node leads, even when other nodes
         // already know it.
         let mut metrics_watch = self.node.raft().metrics();
@@ -213,7 +212,7 @@ impl Membership {
             !state.server_state.is_leader() || (is_membership_committed && has_committed_in_term)
         };
 
-        // Querying the state changes the remaining metrics, so waking up for those would be a busy loop.
+        // Querying the state changes the other metrics, so waking up for those would be a busy loop.
         let relevant = |metrics: &RaftMetrics<TypeConfig>| (metrics.current_leader, metrics.last_applied);
         loop {
             let seen = relevant(&metrics_watch.borrow_watched());
@@ -234,48 +233,6 @@ impl Membership {
             return Err(ChangeError::InProgress);
         }
         self.node.group.membership.change_lock.try_lock().map(ChangeLock).map_err(|_| ChangeError::InProgress)
-    }
-
-    /// Transfers this node's leadership to `to`, or to the most suitable voter, and waits for the result of the
-    /// election.
-    pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
-        let status = self.node.monitor().status();
-        let me = status.node_id;
-        if status.leader_id != Some(me) {
-            return Err(ChangeError::NotLeader { leader: None });
-        }
-        if to == Some(me) {
-            // There is nothing to transfer, but an isolated leader may have been replaced without knowing it.
-            return self.node.confirm_leadership().await.map(drop).map_err(super::level::unconfirmed_leader_error);
-        }
-
-        let to = self.choose_successor(&status, to).await?;
-        self.node.group.membership.transfer_term.fetch_max(status.term, Ordering::Relaxed);
-        let triggered = self.node.raft().trigger().transfer_leader(to).await;
-        triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
-
-        let mut seen = self.node.raft().server_metrics();
-        // If the target does not take over in time, this node campaigns, too, and may win.
-        let next_leader = async {
-            loop {
-                let metrics = seen.borrow_watched().clone();
-                let is_later_term = metrics.vote.leader_id.term > status.term;
-                match metrics.current_leader {
-                    Some(leader) if leader != me || is_later_term => return Some(leader),
-                    _ => {}
-                }
-                if seen.changed().await.is_err() {
-                    return None;
-                }
-            }
-        };
-        match clock::timeout(TRANSFER_TIMEOUT, next_leader).await {
-            Ok(Some(leader)) if leader == to => Ok(()),
-            Ok(Some(leader)) => Err(ChangeError::OtherLeads { leader }),
-            Ok(None) | Err(_) => Err(ChangeError::Unknown {
-                reason: format!("node {to:016x} is not the leader after {TRANSFER_TIMEOUT:?}"),
-            }),
-        }
     }
 
     /// Adds, updates or removes members, and leaves the voters as they are.

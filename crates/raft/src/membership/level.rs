@@ -13,7 +13,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
 use seedlog_runtime::{clock, select};
-use seedlog_state::entry::DecodedPayload;
+use seedlog_state::entry::{DecodedPayload, UnreadablePayload};
 use seedlog_state::{Command, FeatureLevel, Outcome};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -22,6 +22,23 @@ use std::time::Duration;
 /// After this time, the outcome of raising the level counts as unknown. Together with the waits for the lock and for
 /// the current level, this must not exceed the timeout of a forwarding node.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// This node is too old for its cluster.
+#[derive(Debug, thiserror::Error)]
+#[error("the cluster has feature level {level}, and this node supports only level {supported}: start a newer version")]
+pub struct UnsupportedLevel {
+    level: FeatureLevel,
+    supported: FeatureLevel,
+}
+
+/// Why this node cannot read an entry of its leader.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnreadableEntry {
+    #[error(transparent)]
+    Payload(#[from] UnreadablePayload),
+    #[error(transparent)]
+    Level(#[from] UnsupportedLevel),
+}
 
 impl Membership {
     /// Raises the cluster's feature level to the newest one that a member supports, and returns it.
@@ -106,28 +123,25 @@ impl Membership {
         peer: &Peer,
     ) -> Result<(), ChangeError> {
         let level = self.settled_level(lock).await?;
-        let nodes = || format!("{} ({node_id:016x}, level {})", peer.name, peer.level);
+        let joining = || format!("{} ({node_id:016x}, level {})", peer.name, peer.level);
         if peer.level < level {
-            return Err(ChangeError::TooOld { level, nodes: nodes() });
+            return Err(ChangeError::TooOld { level, nodes: joining() });
         }
 
         let mut others = self.node.monitor().status().members.into_iter().filter(|it| it.node_id != node_id);
         if let Some(other) = others.find(|other| broker_id(other.node_id) == broker_id(node_id)) {
             let advice = "start the new node with an empty data directory, so that it gets a new id";
-            let reason = format!("{} has the same Kafka broker id as {}; {advice}", nodes(), other.description());
+            let reason = format!("{} has the same Kafka broker id as {}; {advice}", joining(), other.description());
             return Err(ChangeError::Refused { reason });
         }
 
-        let response = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await;
-        let silent = |status: tonic::Status| ChangeError::Refused {
-            reason: format!(
-                "{} ({node_id:016x}) does not respond at {}: {}",
-                peer.name,
-                peer.rpc_addr,
-                status.message()
-            ),
-        };
-        response.map(|_| ()).map_err(silent)
+        // Any call shows whether the node responds.
+        if let Err(status) = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await {
+            let Peer { name, rpc_addr, .. } = peer;
+            let reason = format!("{name} ({node_id:016x}) does not respond at {rpc_addr}: {}", status.message());
+            return Err(ChangeError::Refused { reason });
+        }
+        Ok(())
     }
 
     /// The cluster's level, or the one to which this leader may just be raising it.
@@ -147,18 +161,16 @@ impl Membership {
     /// Checks an entry or a snapshot from the leader. A node that is too old for its cluster stops.
     ///
     /// # Errors
-    /// The reason, for the leader.
-    pub fn supports_level(&self, level: FeatureLevel) -> Result<(), String> {
+    /// If this node does not support `level`.
+    pub fn supports_level(&self, level: FeatureLevel) -> Result<(), UnsupportedLevel> {
         let supported = self.node.config().level;
         if level <= supported {
             return Ok(());
         }
 
-        let reason = format!(
-            "the cluster has feature level {level}, and this node supports only level {supported}: start a newer version"
-        );
-        self.node.fail(&reason);
-        Err(reason)
+        let unsupported = UnsupportedLevel { level, supported };
+        self.node.fail(&unsupported);
+        Err(unsupported)
     }
 }
 
@@ -179,13 +191,12 @@ impl Node {
     ///
     /// # Errors
     /// If this node cannot read one of the entries.
-    pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<Vec<EntryRequirements>, String> {
-        let check = |entry: &RaftEntry| {
+    pub(crate) fn check_entries(&self, entries: &[RaftEntry]) -> Result<Vec<EntryRequirements>, UnreadableEntry> {
+        let check = |entry: &RaftEntry| -> Result<EntryRequirements, UnreadableEntry> {
             let Payload::Normal(proposal) = &entry.payload else {
                 return Ok(EntryRequirements::of(&DecodedPayload::Other));
             };
-            let decoded =
-                DecodedPayload::of(proposal.kind(), &proposal.payload).map_err(|unreadable| unreadable.to_string())?;
+            let decoded = DecodedPayload::of(proposal.kind(), &proposal.payload)?;
             let requirements = EntryRequirements::of(&decoded);
             self.membership().supports_level(requirements.level)?;
             Ok(requirements)

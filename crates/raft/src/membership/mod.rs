@@ -1,9 +1,9 @@
 //! Changes who belongs to the cluster and who leads it.
 //!
-//! - `change.rs`: adds and removes members, changes voters, transfers the leadership.
+//! - `change.rs`: adds and removes members, changes voters, and forwards requests to the leader.
 //! - `replace.rs`: replaces a voter by another node in one change.
 //! - `catch_up.rs`: says when a learner has caught up.
-//! - `successor.rs`: asks a voter whether it can take over the leadership.
+//! - `successor.rs`: chooses the voter that takes over the leadership, and hands it over.
 //! - `transfer.rs`: transfers the leadership away from a node with a full or stalled disk or a damaged log.
 //! - `founding.rs`: the feature level of a new cluster.
 //! - `level.rs`: the cluster's feature level, and which level each member supports.
@@ -16,7 +16,7 @@ pub mod change;
 mod founding;
 mod joint;
 pub(crate) mod lagging;
-mod level;
+pub(crate) mod level;
 pub mod replace;
 mod successor;
 pub mod transfer;

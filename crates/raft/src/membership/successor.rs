@@ -1,21 +1,71 @@
-//! Chooses the voter that takes over the leadership. A leader that begins a transfer accepts no more entries and sends
-//! no more heartbeats, so a failed transfer costs an election. The leader therefore asks this voter first.
+//! Hands the leadership to another voter. A leader that begins a transfer accepts no more entries and sends no more
+//! heartbeats, so a failed transfer costs an election. The leader therefore asks its successor first.
 
 use super::catch_up::LAG_ENTRIES_MAX;
+use super::level::unconfirmed_leader_error;
 use crate::error::ChangeError;
 use crate::membership::Membership;
 use crate::monitor::status::{Member, Status};
 use crate::peer::status_reason;
+use openraft::async_runtime::WatchReceiver as _;
+use seedlog_runtime::clock;
 use std::cmp::Reverse;
 use std::error::Error as _;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tonic::Code;
 
+/// How long a transfer waits for the new leader.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+
 impl Membership {
+    /// Transfers this node's leadership to `to`, or to the most suitable voter, and waits for the result of the
+    /// election.
+    pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
+        let status = self.node.monitor().status();
+        let me = status.node_id;
+        if status.leader_id != Some(me) {
+            return Err(ChangeError::NotLeader { leader: None });
+        }
+        if to == Some(me) {
+            // There is nothing to transfer, but an isolated leader may have been replaced without knowing it.
+            return self.node.confirm_leadership().await.map(drop).map_err(unconfirmed_leader_error);
+        }
+
+        let to = self.choose_successor(&status, to).await?;
+        self.node.group.membership.transfer_term.fetch_max(status.term, Ordering::Relaxed);
+        let triggered = self.node.raft().trigger().transfer_leader(to).await;
+        triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
+
+        let mut metrics_watch = self.node.raft().server_metrics();
+        // If the target does not take over in time, this node campaigns, too, and may win.
+        let next_leader = async {
+            loop {
+                let metrics = metrics_watch.borrow_watched().clone();
+                let is_later_term = metrics.vote.leader_id.term > status.term;
+                match metrics.current_leader {
+                    Some(leader) if leader != me || is_later_term => return Some(leader),
+                    _ => {}
+                }
+                if metrics_watch.changed().await.is_err() {
+                    return None;
+                }
+            }
+        };
+        match clock::timeout(TRANSFER_TIMEOUT, next_leader).await {
+            Ok(Some(leader)) if leader == to => Ok(()),
+            Ok(Some(leader)) => Err(ChangeError::OtherLeads { leader }),
+            Ok(None) | Err(_) => Err(ChangeError::Unknown {
+                reason: format!("node {to:016x} is not the leader after {TRANSFER_TIMEOUT:?}"),
+            }),
+        }
+    }
+
     /// Returns the voter `to`, or else the voter with the longest log, once this voter has said that it can lead.
     ///
     /// # Errors
     /// If `to` is not another voter, or if no such voter can lead.
-    pub(super) async fn choose_successor(&self, status: &Status, to: Option<u64>) -> Result<u64, ChangeError> {
+    async fn choose_successor(&self, status: &Status, to: Option<u64>) -> Result<u64, ChangeError> {
         let is_requested = |member: &&Member| to.is_none_or(|to| to == member.node_id);
         let other_voters = status.members.iter().filter(|member| member.voter && member.node_id != status.node_id);
         let mut candidates: Vec<&Member> = other_voters.filter(is_requested).collect();

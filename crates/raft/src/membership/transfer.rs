@@ -59,7 +59,7 @@ pub async fn on_damage(node: Node) {
             },
         };
 
-        let late = select! {
+        let is_still_damaged = select! {
             _ = node.stopped() => return,
             repaired = damaged.wait_for(Option::is_none) => match repaired {
                 Ok(_) => false,
@@ -67,7 +67,7 @@ pub async fn on_damage(node: Node) {
             },
             () = clock::sleep_until(since + DAMAGE_GRACE_PERIOD) => true,
         };
-        if late {
+        if is_still_damaged {
             transfer_from_damaged_log(&node).await;
             select! {
                 _ = node.stopped() => return,
@@ -104,9 +104,7 @@ pub async fn on_stall_or_firewall(node: Node) {
             }
             (false, None) if node.monitor().is_unreachable_for_a_majority() => {
                 tracing::warn!("most voters hear this leader, but cannot call it: transferring the leadership");
-                if let Err(error) = node.membership().transfer_here(None).await {
-                    tracing::warn!(%error, "the leadership transfer failed");
-                }
+                transfer_or_warn(&node, None).await;
                 pause = RETRY_DELAY;
             }
             (false, None) => {}
@@ -143,32 +141,28 @@ async fn transfer_from_damaged_log(node: &Node) {
         return;
     };
     tracing::warn!(to = format!("{node_id:016x}"), "this leader's log is damaged: transferring the leadership");
-    if let Err(error) = node.membership().transfer_here(Some(node_id)).await {
-        tracing::warn!(%error, "the leadership transfer failed");
-    }
+    transfer_or_warn(node, Some(node_id)).await;
 }
 
 async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
+    // A leader must have space for at least one call of the largest size.
+    let wanted_bytes = node.config().produce_bytes_max as u64;
     // There may be free space again, or another leader.
     if node.monitor().status().role != Role::Leader
-        || node.disk_space().reserve(WritePurpose::Records, node.config().produce_bytes_max as u64).await.is_ok()
+        || node.disk_space().reserve(WritePurpose::Records, wanted_bytes).await.is_ok()
     {
         *has_warned = false;
         return;
     }
 
-    // The new leader must have space for at least one call of the largest size.
-    let wanted = node.config().produce_bytes_max as u64;
     for Member { node_id, rpc_addr, .. } in caught_up_voters(&node.monitor().status()) {
         match node.peers().free_record_bytes(node_id, &rpc_addr).await {
-            Ok(free) if free >= wanted => {
+            Ok(free) if free >= wanted_bytes => {
                 tracing::warn!(
                     to = format!("{node_id:016x}"),
                     "this leader's disk is full: transferring the leadership"
                 );
-                if let Err(error) = node.membership().transfer_here(Some(node_id)).await {
-                    tracing::warn!(%error, "the leadership transfer failed");
-                }
+                transfer_or_warn(node, Some(node_id)).await;
                 return;
             }
             Ok(free) => tracing::debug!(node_id = format!("{node_id:016x}"), free, "this voter's disk is full, too"),
@@ -179,6 +173,12 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
     }
     if !std::mem::replace(has_warned, true) {
         tracing::warn!("this leader's disk is full, and no voter with the whole log reports free space");
+    }
+}
+
+async fn transfer_or_warn(node: &Node, to: Option<u64>) {
+    if let Err(error) = node.membership().transfer_here(to).await {
+        tracing::warn!(%error, "the leadership transfer failed");
     }
 }
 

@@ -1,5 +1,9 @@
-//! A follower's side of replication: passes the leader's entries to openraft, as long as there is memory and disk
-//! space.
+//! A follower's side of replication. Each request on the leader's append stream goes through four steps:
+//!
+//! 1. [`receive`] decodes and checks it.
+//! 2. [`admit`] reserves disk space and memory for its entries.
+//! 3. openraft appends the entries.
+//! 4. [`respond`] encodes openraft's result, and adds this node's report about itself.
 
 use super::append_window::AppendWindow;
 use super::history;
@@ -23,94 +27,53 @@ use tonic::Status;
 
 type Requests = stream::BoxStream<'static, Result<v1::AppendRequest, Status>>;
 
-/// The reason why the follower ends the stream.
-#[derive(Clone, Default)]
-struct EndStatus {
-    status: Arc<Mutex<Option<Status>>>,
-}
+/// The error that has ended the requests. openraft's input cannot carry errors, so it waits here until the earlier
+/// requests have their responses.
+type FinalError = Arc<Mutex<Option<Status>>>;
 
-impl EndStatus {
-    fn set(&self, status: Status) {
-        self.status.lock().get_or_insert(status);
-    }
-
-    fn take(&self) -> Option<Status> {
-        self.status.lock().take()
-    }
+/// A decoded request whose entries this node can read.
+struct CheckedAppend {
+    request: AppendEntriesRequest<TypeConfig>,
+    /// One for each entry of the request.
+    requirements: Vec<EntryRequirements>,
+    /// See [`LeaderHints::use_reserve`](super::contact::LeaderHints::use_reserve).
+    leader_allows_reserve: bool,
 }
 
 /// Responds to the requests in order, until one does not match the log, or one side ends the stream.
 pub fn serve(node: Node, requests: Requests) -> impl Stream<Item = Result<v1::AppendResponse, Status>> + Send {
     let window = AppendWindow::new();
-    let ended = EndStatus::default();
-    let accepted = accept_all(node.clone(), requests, window.clone(), ended.clone());
-    let responses = append_results(&node, accepted).map(move |result| {
+    let final_error = FinalError::default();
+    let admitted = admit_until_error(node.clone(), requests, window.clone(), final_error.clone());
+    let responses = append_to_log(&node, admitted).map(move |result| {
         window.release();
         let result = result.map_err(|fatal| Status::unavailable(node.stopped_by(&fatal).to_string()))?;
-        check_stores_entries(&node)?;
-        Ok(build_response(&node, &result))
+        respond(&node, &result)
     });
 
-    let final_error = stream::once(async move { ended.take().map(Err) }).filter_map(std::future::ready);
-    responses.chain(final_error)
+    let error_if_any = stream::once(async move { final_error.lock().take().map(Err) }).filter_map(std::future::ready);
+    responses.chain(error_if_any)
 }
 
-/// Fails while entries wait for a stalled disk. openraft would still acknowledge heartbeats, but the leader relies on
-/// every follower that does: it keeps old segments for it, and counts it for the majority of a new membership.
-fn check_stores_entries(node: &Node) -> Result<(), Status> {
-    if !node.group.readiness.is_disk_stalled.load(Ordering::Relaxed) {
-        return Ok(());
-    }
-    let log = node.log_store().recent();
-    if log.durable_end() < log.next_index() {
-        return Err(Status::unavailable("this node's disk is stalled"));
-    }
-    Ok(())
-}
-
-/// openraft's result, and what this follower reports about itself.
-fn build_response(node: &Node, result: &AppendResult<TypeConfig>) -> v1::AppendResponse {
-    let no_space = node.disk_space().shortage().map(|shortage| {
-        let DiskFullError { wanted_bytes, free_bytes, reserve_bytes } = shortage.full;
-        let reader = node.log_reader();
-        let log_bytes = reader.bytes_before(reader.next_index().saturating_sub(1));
-        v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
-    });
-    v1::AppendResponse {
-        no_space,
-        cannot_call: node.peers().contact().is_leader_unreachable(),
-        disk_stalled: node.group.readiness.is_disk_stalled.load(Ordering::Relaxed),
-        clock_ms: clock::wall_ms(),
-        ..wire::encode_append_response(result)
-    }
-}
-
-fn append_results(
-    node: &Node,
-    accepted: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
-) -> stream::BoxStream<'static, Result<AppendResult<TypeConfig>, Fatal<TypeConfig>>> {
-    node.raft().stream_append(accepted).boxed()
-}
-
-/// The requests that are passed to openraft.
-fn accept_all(
+/// Yields the admitted requests. The first error goes to `final_error`, and ends the stream.
+fn admit_until_error(
     node: Node,
     requests: Requests,
     window: AppendWindow,
-    ended: EndStatus,
+    final_error: FinalError,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
     stream::unfold((node, requests), move |(node, mut requests)| {
         let window = window.clone();
-        let ended = ended.clone();
+        let final_error = final_error.clone();
         async move {
-            let accepted = match requests.next().await? {
-                Ok(request) => accept(&node, request, &window).await,
+            let admitted = match requests.next().await?.and_then(|request| receive(&node, request)) {
+                Ok(checked) => admit(&node, checked, &window).await,
                 Err(status) => Err(status),
             };
-            match accepted {
+            match admitted {
                 Ok(request) => Some((request, (node, requests))),
                 Err(status) => {
-                    ended.set(status);
+                    *final_error.lock() = Some(status);
                     None
                 }
             }
@@ -118,117 +81,153 @@ fn accept_all(
     })
 }
 
-/// Checks a request, and reserves disk space and memory for its entries. An error ends the stream.
-async fn accept(
+/// Decodes and checks a request, and notes what it says about the leader and the cluster.
+fn receive(node: &Node, mut encoded: v1::AppendRequest) -> Result<CheckedAppend, Status> {
+    // openraft's type of request has no place for these fields.
+    let missing_voters = std::mem::take(&mut encoded.missing);
+    let stuck_members = std::mem::take(&mut encoded.stuck).into_iter().collect();
+    let leader_allows_reserve = encoded.use_reserve;
+    let bookmark = encoded.bookmark.map(wire::decode_bookmark);
+    let clock_ahead_ms = match encoded.clock_ms {
+        // The leader does not know the clocks of a majority.
+        0 => None,
+        majority_clock_ms => clock::wall_ms().checked_signed_diff(majority_clock_ms),
+    };
+
+    let leader_id = encoded.leader.map_or(0, |leader| leader.node_id);
+    let request = wire::decode_append_request(encoded).map_err(|malformed| {
+        let leader = node.name_of(leader_id);
+        tracing::warn!(leader, "refused entries from the leader, which sends them again: {malformed}");
+        Status::from(malformed)
+    })?;
+    let requirements = node.check_entries(&request.entries).map_err(|unreadable| {
+        tracing::error!(leader = node.name_of(leader_id), "refused entries from the leader: {unreadable}");
+        Status::failed_precondition(unreadable.to_string())
+    })?;
+    history::check(node, &request, bookmark)?;
+
+    // The request of a former leader must not make this node look connected to the cluster.
+    if !history::is_of_an_earlier_term(node, &request) {
+        let applied_index = node.progress().now().last.map(|it| it.index);
+        let committed_index = request.leader_commit.map(|it| it.index);
+        let contact = node.peers().contact();
+        contact.note_leader(request.vote, missing_voters, stuck_members, clock_ahead_ms);
+        contact.note_committed(committed_index, applied_index, node.config().leader_wait_max);
+    }
+    Ok(CheckedAppend { request, requirements, leader_allows_reserve })
+}
+
+/// Reserves disk space for the entries of a request, and waits until the window has memory for them.
+async fn admit(
     node: &Node,
-    request: v1::AppendRequest,
+    checked: CheckedAppend,
     window: &AppendWindow,
 ) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
-    let use_reserve = request.use_reserve;
-    let CheckedAppend { mut request, requirements } = receive(node, request)?;
     if buggify!("append_ended") {
         return Err(Status::unavailable("this node closed the stream"));
     }
 
     // The log store must never meet a full disk, because a failed write stops the node.
-    let lacking = entries_to_write(node, &request.entries);
-    let requirements = &requirements[requirements.len() - lacking.len()..];
-    let disk_space = reserve_space(node, lacking, requirements, use_reserve).await.map_err(disk_full)?;
+    let disk_space = reserve_disk_space(node, &checked).await.map_err(disk_full_status)?;
 
-    // The entries may still wait for this node's disk when the leader has ended the stream.
+    // The entries share the reservation, because they may still wait for the disk when the leader has ended the stream.
     let reserved = EntryReservation::new(None, disk_space);
+    let mut request = checked.request;
     for entry in &mut request.entries {
         if let Payload::Normal(proposal) = &mut entry.payload {
             proposal.reserved = reserved.clone();
         }
     }
 
-    let bytes = request.entries.iter().map(payload_bytes).sum();
-    window.acquire(bytes, reserved).await;
+    window.acquire(payload_bytes(&request.entries), reserved).await;
     Ok(request)
 }
 
-struct CheckedAppend {
-    request: AppendEntriesRequest<TypeConfig>,
-    /// One for each entry of the request.
-    requirements: Vec<EntryRequirements>,
-}
-
-/// Decodes and checks a request, and notes what it says about the leader and the cluster.
-fn receive(node: &Node, mut request: v1::AppendRequest) -> Result<CheckedAppend, Status> {
-    let missing = std::mem::take(&mut request.missing);
-    let stuck = std::mem::take(&mut request.stuck).into_iter().collect();
-    let ahead_ms = if request.clock_ms > 0 { clock::wall_ms().checked_signed_diff(request.clock_ms) } else { None };
-    let leader = request.leader.map_or(0, |leader| leader.node_id);
-    let bookmark = request.bookmark.map(wire::decode_bookmark);
-
-    let request = wire::decode_append_request(request).map_err(|malformed| {
-        let leader = node.name_of(leader);
-        tracing::warn!(leader, "refused entries from the leader, which sends them again: {malformed}");
-        Status::from(malformed)
-    })?;
-
-    let requirements = node.check_entries(&request.entries).map_err(|reason| {
-        tracing::error!(leader = node.name_of(leader), "refused entries from the leader: {reason}");
-        Status::failed_precondition(reason)
-    })?;
-    history::check(node, &request, bookmark)?;
-
-    if !history::is_of_an_earlier_term(node, &request) {
-        let applied = node.progress().now().last.map(|it| it.index);
-        let committed = request.leader_commit.map(|it| it.index);
-        let contact = node.peers().contact();
-        contact.note_leader(request.vote, missing, stuck, ahead_ms);
-        contact.note_committed(committed, applied, node.config().leader_wait_max);
+/// Reserves disk space for the entries that this node lacks. `None` if it lacks none, as with a heartbeat.
+async fn reserve_disk_space(node: &Node, checked: &CheckedAppend) -> Result<Option<DiskReservation>, DiskFullError> {
+    // A new leader looks for the end of this log with entries that the log has. A full disk must not refuse these.
+    let stored_count = count_stored(node, &checked.request.entries);
+    let entries = &checked.request.entries[stored_count..];
+    let requirements = &checked.requirements[stored_count..];
+    if entries.is_empty() {
+        return Ok(None);
     }
-    Ok(CheckedAppend { request, requirements })
+
+    let bytes = (payload_bytes(entries) + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
+    if requirements.iter().all(|entry| entry.is_small()) {
+        return node.disk_space().reserve_small(bytes).await.map(Some);
+    }
+
+    // Relocations may always use the disk's reserve. Records may use it only if the leader allows that: it already
+    // refuses new records then, and a trim would wait behind these.
+    let has_records = requirements.iter().any(|entry| entry.purpose == Some(WritePurpose::Records));
+    let use_reserve = checked.leader_allows_reserve || !has_records;
+    node.disk_space().reserve_replicated(bytes, use_reserve).await.map(Some)
 }
 
-fn disk_full(DiskFullError { wanted_bytes, free_bytes, reserve_bytes }: DiskFullError) -> Status {
+/// How many of `entries`, from the first one on, are certainly in this node's log.
+fn count_stored(node: &Node, entries: &[RaftEntry]) -> usize {
+    let shared = node.log_store().shared();
+    let Some(last) = shared.recent().last() else { return 0 };
+    let committed_index = shared.committed().map(|it| it.index);
+    // Two logs with an entry of one term are equal up to that entry (the Log Matching Property of Raft).
+    let is_stored = |entry: &RaftEntry| {
+        let EntryId { term, index } = entry_id(&entry.log_id);
+        index <= last.index && (term == last.term || Some(index) <= committed_index)
+    };
+    entries.iter().rposition(is_stored).map_or(0, |at| at + 1)
+}
+
+fn payload_bytes(entries: &[RaftEntry]) -> usize {
+    let bytes_of = |entry: &RaftEntry| match &entry.payload {
+        Payload::Normal(proposal) => proposal.payload.len(),
+        Payload::Blank | Payload::Membership(_) => 0,
+    };
+    entries.iter().map(bytes_of).sum()
+}
+
+fn disk_full_status(DiskFullError { wanted_bytes, free_bytes, reserve_bytes }: DiskFullError) -> Status {
     Status::resource_exhausted(format!(
         "the follower's disk is full: {wanted_bytes} bytes are needed, {free_bytes} are free, and \
          {reserve_bytes} must stay free"
     ))
 }
 
-/// The entries that this node may have to write. A new leader looks for the end of a follower's log with entries that
-/// the follower has, and a full disk must not refuse these.
-fn entries_to_write<'a>(node: &Node, entries: &'a [RaftEntry]) -> &'a [RaftEntry] {
-    let shared = node.log_store().shared();
-    let last = shared.recent().last();
-    let committed = shared.committed().map(|it| it.index);
-    // Two logs with an entry of one term are equal up to that entry (the Log Matching Property of Raft).
-    let is_stored = |entry: &RaftEntry| {
-        let EntryId { term, index } = entry_id(&entry.log_id);
-        last.is_some_and(|last| index <= last.index && (term == last.term || Some(index) <= committed))
-    };
-    let first_lacking = entries.iter().rposition(is_stored).map_or(0, |at| at + 1);
-    &entries[first_lacking..]
-}
-
-/// Reserves disk space. A heartbeat needs none. Entries without records may use the reserve.
-async fn reserve_space(
+/// Passes the requests to openraft, and yields one result for each.
+fn append_to_log(
     node: &Node,
-    entries: &[RaftEntry],
-    requirements: &[EntryRequirements],
-    use_reserve: bool,
-) -> Result<Option<DiskReservation>, DiskFullError> {
-    if entries.is_empty() {
-        return Ok(None);
-    }
-    let all = (entries.iter().map(payload_bytes).sum::<usize>() + entries.len() * ENTRY_OVERHEAD_BYTES) as u64;
-    let use_reserve = use_reserve || requirements.iter().all(|entry| entry.purpose != Some(WritePurpose::Records));
-    let reserved = if requirements.iter().all(|entry| entry.may_use_reserve()) {
-        node.disk_space().reserve_small(all).await
-    } else {
-        node.disk_space().reserve_replicated(all, use_reserve).await
-    };
-    reserved.map(Some)
+    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
+) -> stream::BoxStream<'static, Result<AppendResult<TypeConfig>, Fatal<TypeConfig>>> {
+    node.raft().stream_append(requests).boxed()
 }
 
-fn payload_bytes(entry: &RaftEntry) -> usize {
-    match &entry.payload {
-        Payload::Normal(proposal) => proposal.payload.len(),
-        Payload::Blank | Payload::Membership(_) => 0,
+/// Encodes openraft's result, and adds what this follower reports about itself.
+///
+/// # Errors
+/// While entries wait for a stalled disk. openraft would still acknowledge heartbeats, but the leader relies on every
+/// follower that does: it keeps old segments for it, and counts it for the majority of a new membership.
+fn respond(node: &Node, result: &AppendResult<TypeConfig>) -> Result<v1::AppendResponse, Status> {
+    let disk_stalled = node.group.readiness.is_disk_stalled.load(Ordering::Relaxed);
+    if disk_stalled && has_unsynced_entries(node) {
+        return Err(Status::unavailable("this node's disk is stalled"));
     }
+
+    let no_space = node.disk_space().shortage().map(|shortage| {
+        let DiskFullError { wanted_bytes, free_bytes, reserve_bytes } = shortage.full;
+        let reader = node.log_reader();
+        let log_bytes = reader.bytes_before(reader.next_index().saturating_sub(1));
+        v1::NoSpace { wanted_bytes, free_bytes, reserve_bytes, log_bytes }
+    });
+    Ok(v1::AppendResponse {
+        no_space,
+        cannot_call: node.peers().contact().is_leader_unreachable(),
+        disk_stalled,
+        clock_ms: clock::wall_ms(),
+        ..wire::encode_append_response(result)
+    })
+}
+
+fn has_unsynced_entries(node: &Node) -> bool {
+    let recent = node.log_store().recent();
+    recent.durable_end() < recent.next_index()
 }

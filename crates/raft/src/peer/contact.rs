@@ -18,20 +18,20 @@ pub struct ContactTracker {
 }
 
 struct ContactState {
-    /// When this node started. The silence of the other nodes counts from here.
-    since: Instant,
+    /// The silence of a node that was never heard counts from here.
+    started_at: Instant,
     /// By node: the time of its last response to a call of this node.
     responses: BTreeMap<u64, Instant>,
     /// The last request of the newest leader.
     leader: Option<LastLeaderRequest>,
     /// The leader that does not respond to this node's pings, although its requests arrive.
-    unreachable: Option<Vote>,
+    unreachable_leader: Option<Vote>,
     /// By follower: what its last response said.
     reports: BTreeMap<u64, FollowerReport>,
     /// By follower: the bytes of entries and snapshots that it has acknowledged recently.
     copied_bytes: BTreeMap<u64, u64>,
     hints: LeaderHints,
-    behind: ApplyLagDetector,
+    apply_lag: ApplyLagDetector,
 }
 
 /// What a follower says about itself. The fields are those of [`AppendResponse`].
@@ -51,7 +51,8 @@ pub struct LeaderHints {
     pub stuck: BTreeSet<u64>,
     /// How far the clocks of a majority of the voters are ahead of this node's clock.
     pub majority_ahead_ms: Option<i64>,
-    /// This node refuses records because of the disks of its followers.
+    /// This node refuses new records because of the disks of its followers. They may store the earlier records in their
+    /// reserve, so that a trim can follow.
     pub use_reserve: bool,
 }
 
@@ -71,14 +72,14 @@ pub struct LastLeaderRequest {
 impl ContactTracker {
     pub fn new() -> ContactTracker {
         let inner = ContactState {
-            since: clock::now(),
+            started_at: clock::now(),
             responses: BTreeMap::new(),
             leader: None,
-            unreachable: None,
+            unreachable_leader: None,
             reports: BTreeMap::new(),
             copied_bytes: BTreeMap::new(),
             hints: LeaderHints::default(),
-            behind: ApplyLagDetector::default(),
+            apply_lag: ApplyLagDetector::default(),
         };
         ContactTracker { inner: Arc::new(Mutex::new(inner)) }
     }
@@ -141,25 +142,25 @@ impl ContactTracker {
 
     /// See [`ApplyLagDetector::note`].
     pub fn note_committed(&self, committed: Option<u64>, applied: Option<u64>, timeout: Duration) {
-        self.lock().behind.note(committed, applied, clock::now(), timeout);
+        self.lock().apply_lag.note(committed, applied, clock::now(), timeout);
     }
 
     pub fn is_behind(&self, applied: Option<u64>, timeout: Duration) -> bool {
-        self.lock().behind.is_behind(applied, clock::now(), timeout)
+        self.lock().apply_lag.is_behind(applied, clock::now(), timeout)
     }
 
     pub fn has_fallen_behind(&self) -> bool {
-        self.lock().behind.has_fallen_behind()
+        self.lock().apply_lag.has_fallen_behind()
     }
 
     pub fn set_unreachable(&self, leader: Option<Vote>) {
-        self.lock().unreachable = leader;
+        self.lock().unreachable_leader = leader;
     }
 
     /// Whether this node's calls do not reach the newest leader.
     pub fn is_leader_unreachable(&self) -> bool {
         let inner = self.lock();
-        inner.leader.as_ref().is_some_and(|last| inner.unreachable == Some(last.leader))
+        inner.leader.as_ref().is_some_and(|last| inner.unreachable_leader == Some(last.leader))
     }
 
     /// Whether the node has not responded for longer than `timeout`. A node that follows a leader calls no other node,
@@ -172,7 +173,7 @@ impl ContactTracker {
     pub fn silence(&self, node_id: u64) -> Duration {
         let inner = self.lock();
         let last = inner.responses.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));
-        last.unwrap_or(inner.since).elapsed()
+        last.unwrap_or(inner.started_at).elapsed()
     }
 
     pub fn set_hints(&self, hints: LeaderHints) {

@@ -10,6 +10,7 @@ use seedlog_runtime::{blocking, spawn};
 use seedlog_state::checkpoint::{CheckpointPieces, LazyCheckpoint};
 use seedlog_state::entry::{Entry, EntryId};
 use std::future::Future;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -24,7 +25,7 @@ pub trait RepairSource: Sync {
     fn start(&self) -> LazyCheckpoint;
 
     /// Entries from the start of `range` on, or none.
-    fn entries(&self, range: Range<u64>, bytes_max: usize) -> impl Future<Output = Result<Vec<Entry>, String>> + Send;
+    fn entries(&self, range: Range<u64>, bytes_max: usize) -> impl Future<Output = io::Result<Vec<Entry>>> + Send;
 }
 
 impl RepairSource for LogStore {
@@ -36,8 +37,8 @@ impl RepairSource for LogStore {
         self.reader().start()
     }
 
-    async fn entries(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, String> {
-        self.log_entries(range, bytes_max).await.map_err(|error| error.to_string())
+    async fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
+        self.log_entries(range, bytes_max).await
     }
 }
 
@@ -50,10 +51,10 @@ impl RepairSource for Arc<EntrySource> {
         self.first_checkpoint().into()
     }
 
-    async fn entries(&self, range: Range<u64>, bytes_max: usize) -> Result<Vec<Entry>, String> {
+    async fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let source = self.clone();
         let read = blocking(move || EntrySource::entries(&source, range.start, range.end, bytes_max)).await;
-        let mut entries = read.map_err(|error| error.to_string())?;
+        let mut entries = read.map_err(io::Error::other)?;
         budget::truncate_to_fit(&mut entries, bytes_max);
         Ok(entries)
     }
@@ -65,8 +66,7 @@ impl RepairSource for Arc<EntrySource> {
 pub struct EntryQuery {
     pub entries: Range<u64>,
     pub before: Option<EntryId>,
-    /// The entry after the gap.
-    pub then: Option<EntryId>,
+    pub after: Option<EntryId>,
     pub committed: bool,
     /// If the entries are trimmed: the position of the wanted piece of the checkpoint after them.
     pub checkpoint_position: u64,
@@ -91,14 +91,14 @@ impl EncodedCheckpointCache {
     }
 }
 
-/// What this log has at the same indexes.
+/// What this log has at the indexes that a query names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct LocalView {
     committed: Option<u64>,
     before: Option<EntryId>,
-    /// The last requested entry.
+    /// The last requested entry, if it is needed for the check.
     last: Option<EntryId>,
-    then: Option<EntryId>,
+    after: Option<EntryId>,
 }
 
 /// Why a query is not answered with entries.
@@ -109,6 +109,12 @@ enum NoEntries {
     /// This log has trimmed the entries, and starts after this checkpoint.
     Trimmed(LazyCheckpoint),
     Refused(String),
+}
+
+impl From<io::Error> for NoEntries {
+    fn from(error: io::Error) -> NoEntries {
+        NoEntries::Refused(error.to_string())
+    }
 }
 
 impl EntryQuery {
@@ -126,7 +132,7 @@ impl EntryQuery {
         Ok(EntryQuery {
             entries: request.from..request.to,
             before: request.before.map(id),
-            then: request.then.map(id),
+            after: request.then.map(id),
             committed: request.committed,
             checkpoint_position: request.checkpoint_position,
         })
@@ -139,7 +145,7 @@ impl EntryQuery {
             from: self.entries.start,
             to: self.entries.end,
             before: self.before.map(id),
-            then: self.then.map(id),
+            then: self.after.map(id),
             committed: self.committed,
             checkpoint_position: self.checkpoint_position,
         }
@@ -152,7 +158,7 @@ impl EntryQuery {
     /// The id of the last missing entry, if it is certain: terms never decrease along a log, so between two entries of
     /// one term all entries have this term.
     fn last_id(&self) -> Option<EntryId> {
-        let term = self.then?.term;
+        let term = self.after?.term;
         self.before.filter(|before| before.term == term).map(|_| EntryId { term, index: self.last() })
     }
 
@@ -166,16 +172,25 @@ impl EntryQuery {
             return Ok(());
         }
 
-        let Some(link) = self.then.or(self.before) else {
-            return if committed_locally { Ok(()) } else { Err(not_committed(local)) };
-        };
-        let found = if self.then.is_some() { local.then } else { local.before };
-        match found {
-            Some(found) if found == link && (self.then.is_some() || committed_locally) => Ok(()),
-            Some(found) if found == link => Err(not_committed(local)),
-            Some(_) if local.committed >= Some(link.index) => Err(NoEntries::Superseded(link.index)),
-            _ => Err(NoEntries::Refused(format!("this log does not contain entry {link}"))),
+        // The entry after the gap identifies all entries in it.
+        if let Some(after) = self.after {
+            return check_same_entry(after, local.after, local.committed);
         }
+
+        // The gap is at the end of the log. Committed entries fill it, if they continue the entry before it.
+        if let Some(before) = self.before {
+            check_same_entry(before, local.before, local.committed)?;
+        }
+        if committed_locally { Ok(()) } else { Err(not_committed(local)) }
+    }
+}
+
+/// Compares an entry of the asking node with the one that this log has at its index.
+fn check_same_entry(theirs: EntryId, ours: Option<EntryId>, committed: Option<u64>) -> Result<(), NoEntries> {
+    match ours {
+        Some(ours) if ours == theirs => Ok(()),
+        Some(_) if committed >= Some(theirs.index) => Err(NoEntries::Superseded(theirs.index)),
+        _ => Err(NoEntries::Refused(format!("this log does not contain entry {theirs}"))),
     }
 }
 
@@ -232,8 +247,7 @@ async fn read_entries(source: &impl RepairSource, query: &EntryQuery) -> Result<
         return Err(NoEntries::Trimmed(start));
     }
     query.check(local_view(source, query).await?)?;
-    let entries =
-        source.entries(query.entries.clone(), budget::entries_bytes_max()).await.map_err(NoEntries::Refused)?;
+    let entries = source.entries(query.entries.clone(), budget::entries_bytes_max()).await?;
     if entries.first().is_none_or(|first| first.id.index != query.entries.start) {
         return Err(NoEntries::Refused(format!("this log does not contain entry {} any more", query.entries.start)));
     }
@@ -243,11 +257,12 @@ async fn read_entries(source: &impl RepairSource, query: &EntryQuery) -> Result<
 }
 
 async fn local_view(source: &impl RepairSource, query: &EntryQuery) -> Result<LocalView, NoEntries> {
+    // The last entry need not be read if both nodes know that it is committed.
     let is_committed = query.committed && source.committed() >= Some(query.last());
     Ok(LocalView {
         before: id_at(source, query.before).await?,
         last: id_at(source, query.last_id().filter(|_| !is_committed)).await?,
-        then: id_at(source, query.then).await?,
+        after: id_at(source, query.after).await?,
         // This field is read last. A committed entry does not change any more.
         committed: source.committed(),
     })
@@ -255,7 +270,7 @@ async fn local_view(source: &impl RepairSource, query: &EntryQuery) -> Result<Lo
 
 async fn id_at(source: &impl RepairSource, id: Option<EntryId>) -> Result<Option<EntryId>, NoEntries> {
     let Some(EntryId { index, .. }) = id else { return Ok(None) };
-    let entries = source.entries(index..index + 1, 0).await.map_err(NoEntries::Refused)?;
+    let entries = source.entries(index..index + 1, 0).await?;
     Ok(entries.first().map(|entry| entry.id).filter(|id| id.index == index))
 }
 
@@ -267,8 +282,8 @@ mod tests {
         Some(EntryId { term, index })
     }
 
-    fn query(before: Option<EntryId>, then: Option<EntryId>, committed: bool) -> EntryQuery {
-        EntryQuery { entries: 5..8, before, then, committed, checkpoint_position: 0 }
+    fn query(before: Option<EntryId>, after: Option<EntryId>, committed: bool) -> EntryQuery {
+        EntryQuery { entries: 5..8, before, after, committed, checkpoint_position: 0 }
     }
 
     fn is_refused(result: &Result<(), NoEntries>) -> bool {
@@ -285,9 +300,9 @@ mod tests {
     #[test]
     fn entries_before_a_common_entry_are_served_committed_or_not() {
         let query = query(id(1, 4), id(2, 8), false);
-        assert_eq!(query.check(LocalView { then: id(2, 8), ..LocalView::default() }), Ok(()));
+        assert_eq!(query.check(LocalView { after: id(2, 8), ..LocalView::default() }), Ok(()));
         // Not even committed entries, if the asking node has another entry after the gap.
-        let other = LocalView { committed: Some(9), before: id(1, 4), then: id(3, 8), last: None };
+        let other = LocalView { committed: Some(9), before: id(1, 4), after: id(3, 8), last: None };
         assert_eq!(query.check(other), Err(NoEntries::Superseded(8)));
         assert!(is_refused(&query.check(LocalView { committed: Some(7), ..other })));
         assert!(is_refused(&query.check(LocalView { committed: Some(9), before: id(1, 4), ..LocalView::default() })));
@@ -299,21 +314,21 @@ mod tests {
     fn entries_between_two_of_one_term_are_served_by_a_log_with_the_last_of_them() {
         let between = query(id(2, 4), id(2, 8), true);
         assert_eq!(
-            between.check(LocalView { before: id(2, 4), last: id(2, 7), committed: Some(4), then: None }),
+            between.check(LocalView { before: id(2, 4), last: id(2, 7), committed: Some(4), after: None }),
             Ok(())
         );
         assert!(is_refused(&between.check(LocalView {
             before: id(2, 4),
             last: id(1, 7),
             committed: Some(4),
-            then: None
+            after: None
         })));
         let of_two = query(id(1, 4), id(2, 8), true);
         assert!(is_refused(&of_two.check(LocalView {
             before: id(1, 4),
             last: id(2, 7),
             committed: Some(4),
-            then: None
+            after: None
         })));
     }
 
@@ -331,7 +346,7 @@ mod tests {
 
     #[test]
     fn a_log_that_lost_its_first_entries_gets_the_committed_ones() {
-        let query = EntryQuery { entries: 0..3, before: None, then: None, committed: false, checkpoint_position: 0 };
+        let query = EntryQuery { entries: 0..3, before: None, after: None, committed: false, checkpoint_position: 0 };
         assert_eq!(query.check(LocalView { committed: Some(2), ..LocalView::default() }), Ok(()));
         assert!(is_refused(&query.check(LocalView { committed: Some(1), ..LocalView::default() })));
         assert!(is_refused(&query.check(LocalView::default())));

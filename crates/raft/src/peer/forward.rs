@@ -3,24 +3,21 @@
 
 use super::ack_timeout::InFlightRequests;
 use super::budget::payload_bytes_max;
+use super::forward_response::{self, ProposeResult};
 use super::peers::Peers;
 use super::stream_guard::{StreamGuard, cancellable};
 use crate::error::{LeaderHint, ProposeError};
 use crate::node::ServerMetrics;
 use crate::propose::admission::EntryDraft;
 use crate::propose::backlog::BacklogPermit;
-use crate::stop::StopReason;
 use crate::storage::entry_reservation::EntryReservation;
 use futures_util::stream::{self, Stream, StreamExt};
 use openraft::async_runtime::WatchReceiver as _;
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
-use seedlog_api::raft_v1::forward_response::Result as Response;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{Mutex, select};
-use seedlog_state::Outcome;
 use seedlog_state::entry::CheckedBytes;
-use seedlog_state::history::Bookmark;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,25 +27,13 @@ use tonic::Status;
 /// The tag and the length of the field `trace`.
 const TRACE_FIELD_BYTES: usize = 4;
 
-/// The result of a proposal.
-pub type ProposeResult = Result<AppliedEntry, ProposeError>;
-
-/// An entry that is committed and applied, with the outcome that the state machine computed for it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct AppliedEntry {
-    pub term: u64,
-    pub outcome: Outcome,
-    /// The bookmark of a state of the leader that includes the entry.
-    pub bookmark: Option<Bookmark>,
-}
-
 /// Forwards proposals to the leader.
 #[derive(Clone)]
 pub struct Forwarder {
     peers: Peers,
     server_metrics: ServerMetrics,
     response_timeout: Duration,
-    session: Arc<Mutex<Option<LeaderStream>>>,
+    stream: Arc<Mutex<Option<LeaderStream>>>,
 }
 
 struct LeaderStream {
@@ -73,7 +58,7 @@ struct WaitingCaller {
 
 impl Forwarder {
     pub(crate) fn new(peers: Peers, server_metrics: ServerMetrics, response_timeout: Duration) -> Forwarder {
-        Forwarder { peers, server_metrics, response_timeout, session: Arc::default() }
+        Forwarder { peers, server_metrics, response_timeout, stream: Arc::default() }
     }
 
     /// Queues a proposal for the leader. If the sender of the response is dropped, the proposal was never sent.
@@ -94,12 +79,13 @@ impl Forwarder {
             reserved,
         };
 
-        let mut session = self.session.lock();
-        if let Some(open) = &*session
+        let mut current_stream = self.stream.lock();
+        if let Some(open) = &*current_stream
             && open.leader_id == leader.node_id
         {
             match open.calls.send(call) {
                 Ok(()) => return response,
+                // The stream has ended, so the call opens a new one.
                 Err(returned) => call = returned.0,
             }
         }
@@ -107,14 +93,14 @@ impl Forwarder {
         let (calls, queue) = mpsc::unbounded_channel();
         // This cannot fail, because `queue` still exists.
         let _ = calls.send(call);
-        *session = Some(LeaderStream { leader_id: leader.node_id, calls });
+        *current_stream = Some(LeaderStream { leader_id: leader.node_id, calls });
         let timeout = LeaderTimeout {
             leader_id: leader.node_id,
             server_metrics: self.server_metrics.clone(),
             while_leading: self.response_timeout,
             once_replaced: self.peers.peer_timeout,
         };
-        drop(seedlog_runtime::spawn(run(self.peers.clone(), leader.clone(), timeout, queue)));
+        drop(seedlog_runtime::spawn(run_stream(self.peers.clone(), leader.clone(), timeout, queue)));
         response
     }
 }
@@ -127,7 +113,7 @@ struct PendingCalls {
 
 #[derive(Default)]
 struct CallTable {
-    ended: bool,
+    has_ended: bool,
     next_id: u64,
     by_id: BTreeMap<u64, WaitingCaller>,
 }
@@ -136,7 +122,7 @@ impl PendingCalls {
     /// Returns the id for the call's response. `None` if the stream has ended.
     fn add(&self, waiting: WaitingCaller) -> Option<u64> {
         let mut inner = self.inner.lock();
-        if inner.ended {
+        if inner.has_ended {
             return None;
         }
 
@@ -158,7 +144,7 @@ impl PendingCalls {
 
     fn end(&self, reason: &str) {
         let mut inner = self.inner.lock();
-        inner.ended = true;
+        inner.has_ended = true;
         for WaitingCaller { caller, .. } in std::mem::take(&mut inner.by_id).into_values() {
             let _ = caller.send(Err(ProposeError::Unknown { reason: reason.to_owned() }));
         }
@@ -180,6 +166,7 @@ impl LeaderTimeout {
     /// Returns the reason when the timeout has expired.
     async fn expired(mut self, in_flight: &InFlightRequests) -> String {
         let LeaderTimeout { while_leading, once_replaced, .. } = self;
+        // The two timeouts alternate, because a replaced leader can be elected again.
         loop {
             select! {
                 () = in_flight.wait_until_overdue(while_leading) => return format!("no response for {while_leading:?}"),
@@ -209,12 +196,17 @@ impl LeaderTimeout {
 }
 
 /// Runs one stream to the leader until it fails or times out. The outcome of all unanswered calls is then unknown.
-async fn run(peers: Peers, leader: LeaderHint, timeout: LeaderTimeout, queue: mpsc::UnboundedReceiver<QueuedCall>) {
+async fn run_stream(
+    peers: Peers,
+    leader: LeaderHint,
+    timeout: LeaderTimeout,
+    queue: mpsc::UnboundedReceiver<QueuedCall>,
+) {
     let pending = PendingCalls::default();
     let in_flight = InFlightRequests::default();
     let route = peers.route(leader.node_id);
-    let requests = requests(route, queue, pending.clone(), in_flight.clone());
-    let (_session, requests): (StreamGuard, _) = cancellable(requests);
+    let requests = encode_requests(route, queue, pending.clone(), in_flight.clone());
+    let (_guard, requests): (StreamGuard, _) = cancellable(requests);
     let ended = select! {
         ended = exchange(&peers, &leader, requests, &pending, &in_flight) => ended,
         reason = timeout.expired(&in_flight) => Status::deadline_exceeded(reason),
@@ -224,7 +216,8 @@ async fn run(peers: Peers, leader: LeaderHint, timeout: LeaderTimeout, queue: mp
     pending.end(&reason);
 }
 
-fn requests(
+/// Turns the queued calls into requests, and registers each as pending. Only the first request carries the route.
+fn encode_requests(
     route: Option<v1::Route>,
     queue: mpsc::UnboundedReceiver<QueuedCall>,
     pending: PendingCalls,
@@ -269,7 +262,7 @@ async fn exchange(
         match responses.next().await.map(|response| response.and_then(as_encoded)) {
             Some(Ok(response)) => {
                 in_flight.note_response();
-                pending.complete(response.id, from_response(response.result));
+                pending.complete(response.id, forward_response::decode(response.result));
             }
             Some(Err(status)) => return status,
             None => return Status::unavailable("the leader ended the stream"),
@@ -277,114 +270,9 @@ async fn exchange(
     }
 }
 
-pub(super) fn from_response(response: Option<Response>) -> ProposeResult {
-    let unknown = |reason: &str| ProposeError::Unknown { reason: reason.to_owned() };
-    match response {
-        Some(Response::Applied(applied)) => match serde_json::from_slice(&applied.outcome) {
-            Ok(outcome) => {
-                let bookmark = applied.bookmark.map(crate::peer::wire::decode_bookmark);
-                Ok(AppliedEntry { term: applied.term, outcome, bookmark })
-            }
-            Err(_) => Err(unknown("cannot decode the leader's response")),
-        },
-        Some(Response::Failure(failure)) => Err(from_failure(failure)),
-        None => Err(unknown("the leader's response is empty")),
-    }
-}
-
-pub fn from_failure(failure: v1::Failure) -> ProposeError {
-    use v1::FailureKind;
-    let leader = (failure.leader_id != 0)
-        .then(|| LeaderHint { node_id: failure.leader_id, rpc_addr: failure.leader_rpc_addr.clone() });
-    match failure.kind() {
-        FailureKind::Unspecified => ProposeError::Unknown { reason: failure.reason },
-        FailureKind::NotLeader | FailureKind::Stopped => ProposeError::NotLeader { leader },
-        FailureKind::DiskFull => {
-            let v1::Failure { wanted_bytes, free_bytes, reserve_bytes, .. } = failure;
-            ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes }
-        }
-        FailureKind::Busy => ProposeError::Busy { reason: failure.reason },
-        // This node checks a call before it forwards it. So the leader's version or feature level differs.
-        FailureKind::Refused => ProposeError::Unreadable { reason: failure.reason },
-    }
-}
-
-/// Encodes the leader's error for the follower. [`from_failure`] decodes it.
-pub fn failure(error: &ProposeError) -> v1::Failure {
-    use v1::FailureKind;
-    let failure =
-        |kind: FailureKind| v1::Failure { kind: kind.into(), reason: error.to_string(), ..v1::Failure::default() };
-    match error {
-        ProposeError::Unknown { reason } => v1::Failure { reason: reason.clone(), ..v1::Failure::default() },
-        ProposeError::NotLeader { leader } => {
-            let (leader_id, leader_rpc_addr) =
-                leader.as_ref().map_or((0, String::new()), |leader| (leader.node_id, leader.rpc_addr.clone()));
-            v1::Failure { leader_id, leader_rpc_addr, ..failure(FailureKind::NotLeader) }
-        }
-        &ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
-            v1::Failure { wanted_bytes, free_bytes, reserve_bytes, ..failure(FailureKind::DiskFull) }
-        }
-        ProposeError::Busy { reason } => v1::Failure { reason: reason.clone(), ..failure(FailureKind::Busy) },
-        ProposeError::Stopped(StopReason::Shutdown | StopReason::Failed(_)) => failure(FailureKind::Stopped),
-        ProposeError::Empty
-        | ProposeError::TooLarge { .. }
-        | ProposeError::Refused(_)
-        | ProposeError::Unreadable { .. } => failure(FailureKind::Refused),
-    }
-}
-
-/// The leader's response to a forwarded call.
-pub(super) fn response_of(id: u64, applied: ProposeResult) -> v1::ForwardResponse {
-    let result = match applied {
-        Ok(AppliedEntry { term, outcome, bookmark }) => {
-            let outcome = serde_json::to_vec(&outcome).expect("numbers always encode").into();
-            let bookmark = bookmark.map(crate::peer::wire::encode_bookmark);
-            Response::Applied(v1::Applied { term, outcome, bookmark })
-        }
-        // For the follower, a refusal by the leader is the same as one by the state machine.
-        Err(ProposeError::Refused(refusal)) => {
-            return response_of(id, Ok(AppliedEntry { term: 0, outcome: Outcome::Refused(refusal), bookmark: None }));
-        }
-        Err(error) => Response::Failure(failure(&error)),
-    };
-    v1::ForwardResponse { id, result: Some(result) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_state::refusal::Refusal;
-
-    #[test]
-    fn the_logs_decision_arrives_unchanged() {
-        let refused = Outcome::Refused(Refusal::ExpectedOffset { expected: 3, next: u64::MAX });
-        let bookmark = Some(Bookmark { run_id: 1, term: 2, index: 3 });
-        for outcome in [Outcome::Appended { first_offset: u64::MAX, count: 2 }, refused, Outcome::Nothing] {
-            let response = response_of(7, Ok(AppliedEntry { term: 4, bookmark, outcome: outcome.clone() }));
-            assert_eq!(response.id, 7);
-            assert_eq!(from_response(response.result), Ok(AppliedEntry { term: 4, bookmark, outcome }));
-        }
-    }
-
-    #[test]
-    fn a_forwarded_error_keeps_its_meaning() {
-        let leader = Some(LeaderHint { node_id: 9, rpc_addr: "a:1".into() });
-        let as_it_was = [
-            ProposeError::NotLeader { leader },
-            ProposeError::NotLeader { leader: None },
-            ProposeError::DiskFull { wanted_bytes: 3, free_bytes: 1, reserve_bytes: 2 },
-            ProposeError::Unknown { reason: "why".into() },
-            ProposeError::Busy { reason: "too much at once".into() },
-            ProposeError::Unreadable { reason: "this version does not know the command 9".into() },
-        ];
-        for error in as_it_was {
-            assert_eq!(from_response(response_of(0, Err(error.clone())).result), Err(error));
-        }
-        assert!(matches!(from_response(None), Err(ProposeError::Unknown { .. })));
-        // Another node may accept the call.
-        let stopped = response_of(0, Err(ProposeError::Stopped(StopReason::Shutdown)));
-        assert_eq!(from_response(stopped.result), Err(ProposeError::NotLeader { leader: None }));
-    }
 
     #[tokio::test]
     async fn when_a_stream_ends_sent_calls_have_an_unknown_outcome_and_others_are_dropped() {

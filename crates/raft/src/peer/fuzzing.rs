@@ -1,7 +1,7 @@
 //! Decodes arbitrary bytes as the messages between nodes. Nothing may panic, and a message that is accepted must survive
 //! its encoding. Checkpoints have a fuzz target of their own.
 
-use super::{forward, wire};
+use super::{forward_response, wire};
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_state::entry::{CheckedBytes, DecodedPayload, Entry, EntryId, EntryKind};
@@ -30,7 +30,7 @@ pub fn peer_messages(input: &[u8]) {
             _ = crate::propose::admission::EntryDraft::decode(kind, request.payload.into());
         }),
         _ => with_decoded(bytes, |response: v1::ForwardResponse| {
-            _ = forward::from_response(response.result).map_err(|error| error.to_string());
+            _ = forward_response::decode(response.result).map_err(|error| error.to_string());
         }),
     }
 }

@@ -4,7 +4,8 @@
 //! - `connection.rs`: decides when a new connection replaces an old one.
 //! - `service.rs`: responds to the calls of other nodes.
 //! - `append.rs`: a follower's side of replication. `append_window.rs` limits the memory for it.
-//! - `forward.rs`: sends produce calls of a follower to the leader. `serve_forward.rs` is the leader's side.
+//! - `forward.rs`: sends produce calls of a follower to the leader. `serve_forward.rs` is the leader's side, and
+//!   `forward_response.rs` encodes its responses.
 //! - `entries.rs`: decides which entries a damaged node gets from this one.
 //! - `acknowledged.rs`: what each follower has acknowledged to this leader.
 //! - `budget.rs`: limits the size of messages that carry entries.
@@ -33,6 +34,7 @@ pub mod contact;
 pub(crate) mod coordinate;
 mod entries;
 mod forward;
+mod forward_response;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod history;
@@ -51,7 +53,8 @@ pub(crate) mod wire;
 
 pub use coordinate::{CoordinatorCall, CoordinatorHandler};
 pub use entries::{EntryQuery, take_entries};
-pub use forward::{AppliedEntry, Forwarder, ProposeResult};
+pub use forward::Forwarder;
+pub use forward_response::{AppliedEntry, ProposeResult};
 pub use network::Network;
 pub use peers::{Peers, status_reason};
 pub use service::{PEER_SERVICE, add_entries_service, add_peer_service};

@@ -111,6 +111,7 @@ impl PeerLink {
         Timeout { action, id: self.peers.me.node_id, target: self.target, timeout }.into()
     }
 
+    /// Makes a single call, and notes that the node has responded.
     async fn call<M: Message + Default>(
         &self,
         action: RPCTypes,
@@ -140,9 +141,9 @@ impl PeerLink {
 
         let pieces = budget::encode_checkpoint(checkpoint).await;
         let mut response = v1::InstallSnapshotResponse::default();
-        let mut left = pieces.iter();
+        let mut remaining = pieces.iter();
         let mut sent_bytes = 0;
-        while let Some(piece) = left.next() {
+        while let Some(piece) = remaining.next() {
             let piece_bytes = piece.len();
             sent_bytes += piece_bytes;
             let request = v1::InstallSnapshotRequest {
@@ -152,14 +153,16 @@ impl PeerLink {
                 checkpoint: piece.into_bytes(),
                 acknowledged: self.peers.acknowledged.last_acknowledged(vote, self.target).map(wire::encode_log_id),
             };
-            let installing = if left.len() == 0 { INSTALL_PER_MIB * (sent_bytes >> 20) as u32 } else { Duration::ZERO };
+            let is_last = remaining.len() == 0;
+            let install_time = if is_last { INSTALL_PER_MIB * (sent_bytes >> 20) as u32 } else { Duration::ZERO };
             response =
-                self.call(RPCTypes::InstallSnapshot, timeout + installing, client.install_snapshot(request)).await?;
+                self.call(RPCTypes::InstallSnapshot, timeout + install_time, client.install_snapshot(request)).await?;
             self.peers.contact().note_copied(self.target, piece_bytes);
         }
         Ok(response)
     }
 
+    /// Runs before and after each request for a vote, because openraft does not stop an election that it has begun.
     fn check_may_campaign(&self) -> Result<(), RpcError> {
         if self.peers.may_campaign.load(Ordering::Relaxed) {
             return Ok(());
@@ -185,6 +188,7 @@ impl PeerLink {
         leader: Vote,
     ) -> BoxStream<'_, Result<AppendResult<TypeConfig>, RpcError>> {
         let peer_timeout = self.peers.peer_timeout;
+        // `None` after the last result.
         let open = Some((responses, in_flight));
         let results = stream::unfold(open, move |open| async move {
             let (mut responses, in_flight) = open?;
@@ -198,18 +202,20 @@ impl PeerLink {
 
             let sent = in_flight.note_response();
             let sent_at = sent.map_or_else(clock::now, |request| request.at);
-            let response = self.receive_appended(response).and_then(|result| self.unless_outdated(result, sent_at));
-            if let Ok(Ok(Some(last))) = &response {
+            let result =
+                self.receive_append_response(response).and_then(|result| self.unless_outdated(result, sent_at));
+            // The call has failed, or the follower has rejected the request.
+            let Ok(Ok(matched)) = result else { return Some((result, None)) };
+
+            if let Some(last) = matched {
                 if let Some(with_entries) = sent.filter(|request| request.first_index.is_some()) {
                     self.peers.contact().note_copied(self.target, with_entries.bytes);
                 }
                 let replicate = (TraceEventKind::Replicate { peer: self.target }, sent_at, clock::now());
-                self.log.trace_events.note(Some(entry_id(last)), [replicate]);
-                self.peers.acknowledged.note(self.target, &leader, *last);
+                self.log.trace_events.note(Some(entry_id(&last)), [replicate]);
+                self.peers.acknowledged.note(self.target, &leader, last);
             }
-
-            let open = matches!(response, Ok(Ok(_))).then_some((responses, in_flight));
-            Some((response, open))
+            Some((result, Some((responses, in_flight))))
         });
         results.boxed()
     }
@@ -235,7 +241,7 @@ impl PeerLink {
     }
 
     /// Decodes a follower's response to an append, and notes what the follower reports about itself.
-    fn receive_appended(
+    fn receive_append_response(
         &self,
         response: Result<v1::AppendResponse, Status>,
     ) -> Result<AppendResult<TypeConfig>, RpcError> {
@@ -257,27 +263,6 @@ impl PeerLink {
         };
         self.peers.clocks().note(self.target, response.clock_ms);
         wire::decode_append_response(response).map_err(|malformed| self.malformed_error(malformed))
-    }
-
-    async fn ask_for_vote(
-        &mut self,
-        request: VoteRequest<TypeConfig>,
-        timeout: Duration,
-        is_pre_vote: bool,
-    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.check_may_campaign()?;
-        let mut client = self.client()?;
-        let voted = if is_pre_vote {
-            let request = v1::PreVoteRequest { route: self.route(), ..wire::encode_pre_vote_request(&request) };
-            wire::decode_pre_vote_response(self.call(RPCTypes::Vote, timeout, client.pre_vote(request)).await?)
-        } else {
-            let request = v1::VoteRequest { route: self.route(), ..wire::encode_vote_request(&request) };
-            let response = self.call(RPCTypes::Vote, timeout, client.vote(request)).await?;
-            self.peers.clocks().note(self.target, response.clock_ms);
-            wire::decode_vote_response(response)
-        };
-        self.check_may_campaign()?;
-        voted.map_err(|malformed| self.malformed_error(malformed))
     }
 }
 
@@ -364,7 +349,13 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.ask_for_vote(request, option.hard_ttl(), false).await
+        self.check_may_campaign()?;
+        let mut client = self.client()?;
+        let request = v1::VoteRequest { route: self.route(), ..wire::encode_vote_request(&request) };
+        let response = self.call(RPCTypes::Vote, option.hard_ttl(), client.vote(request)).await?;
+        self.peers.clocks().note(self.target, response.clock_ms);
+        self.check_may_campaign()?;
+        wire::decode_vote_response(response).map_err(|malformed| self.malformed_error(malformed))
     }
 
     async fn pre_vote(
@@ -372,7 +363,12 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.ask_for_vote(request, option.hard_ttl(), true).await
+        self.check_may_campaign()?;
+        let mut client = self.client()?;
+        let request = v1::PreVoteRequest { route: self.route(), ..wire::encode_pre_vote_request(&request) };
+        let response = self.call(RPCTypes::Vote, option.hard_ttl(), client.pre_vote(request)).await?;
+        self.check_may_campaign()?;
+        wire::decode_pre_vote_response(response).map_err(|malformed| self.malformed_error(malformed))
     }
 
     async fn full_snapshot(

@@ -144,12 +144,13 @@ impl Peers {
     /// # Errors
     /// If the node does not lead, or does not respond in time. A join and a sync have no time limit.
     pub async fn coordinate(&self, leader: &LeaderHint, call: CoordinatorCall) -> Result<Bytes, Status> {
-        let bytes = Some(call.memory_bytes).filter(|bytes| *bytes >= LARGE_GROUP_CALL_BYTES).unwrap_or(0);
-        let _counted =
-            self.group_call_bytes.try_acquire_many(bytes.min(GROUP_CALL_BYTES_MAX) as u32).map_err(|_| {
-                let max = Budget::current().per_gib(GROUP_CALL_BYTES_MAX);
-                Status::unavailable(format!("pending consumer group requests have reached the limit of {max} bytes"))
-            })?;
+        let is_large = call.memory_bytes >= LARGE_GROUP_CALL_BYTES;
+        let counted_bytes = if is_large { call.memory_bytes.min(GROUP_CALL_BYTES_MAX) } else { 0 };
+        let _permit = self.group_call_bytes.try_acquire_many(counted_bytes as u32).map_err(|_| {
+            let max = Budget::current().per_gib(GROUP_CALL_BYTES_MAX);
+            Status::unavailable(format!("pending consumer group requests have reached the limit of {max} bytes"))
+        })?;
+
         let peer = self.group_connection(self.addresses.latest_or(leader.node_id, &leader.rpc_addr))?;
         let timeout = if call.may_wait { Duration::MAX } else { 2 * self.peer_timeout };
         let request = v1::CoordinateRequest { route: self.route(leader.node_id), request: call.request };
@@ -253,7 +254,10 @@ impl Peers {
         let peer = self.connection(leader.node_id, &leader.rpc_addr).map_err(unknown)?;
         let request = v1::ChangeRequest { route: self.route(leader.node_id), change: Some(change) };
         let response = peer.response(CHANGE_TIMEOUT, peer.client().change(request)).await.map_err(unknown)?;
-        response.failure.map(ChangeError::from_failure).map_or(Ok(()), Err)
+        match response.failure {
+            Some(failure) => Err(ChangeError::from_failure(failure)),
+            None => Ok(()),
+        }
     }
 }
 

@@ -1,11 +1,11 @@
 //! The leader's side of `forward.rs`: proposes the calls of a follower in order, and responds to each when it is
 //! applied.
 
-use super::forward::response_of;
+use super::forward_response;
 use crate::error::ProposeError;
 use crate::node::Node;
-use crate::propose::PendingProposal;
 use crate::propose::admission::EntryDraft;
+use crate::propose::pending::PendingProposal;
 use crate::telemetry::from_wire;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -98,7 +98,7 @@ async fn respond(tracer: Tracer, proposed: ProposedCall) -> v1::ForwardResponse 
         let error = applied.as_ref().err().map(ToString::to_string);
         tracer.export(vec![kept.span("Forward", SpanKind::Server, vec![], error)]);
     }
-    response_of(id, applied)
+    forward_response::encode(id, applied)
 }
 
 /// Begins the leader's part of a call's trace. `None` if this node does not trace.

@@ -73,9 +73,9 @@ impl PeerService {
     /// Checks the route, and returns the running node.
     ///
     /// # Errors
-    /// As [`PeerService::check`], or if the node still repairs its log.
+    /// As [`PeerService::check_route`], or if the node still repairs its log.
     fn node(&self, route: Option<&v1::Route>) -> Result<&Node, Status> {
-        self.check(route)?;
+        self.check_route(route)?;
         match &self.backend {
             Backend::Node { node, .. } => Ok(node),
             Backend::EntrySource(_) => Err(still_repairing()),
@@ -86,11 +86,11 @@ impl PeerService {
     ///
     /// # Errors
     /// If the call is for another node or another cluster, which had this address before.
-    fn check(&self, route: Option<&v1::Route>) -> Result<(), Status> {
-        let (meant, group) = wire::destination(route)?;
-        if meant != self.me {
+    fn check_route(&self, route: Option<&v1::Route>) -> Result<(), Status> {
+        let (destination, group) = wire::destination(route)?;
+        if destination != self.me {
             let me = self.me;
-            return Err(Status::failed_precondition(format!("this is {me}, and the call is for {meant}")));
+            return Err(Status::failed_precondition(format!("this is {me}, and the call is for {destination}")));
         }
         if group != RAFT_GROUP {
             return Err(Status::unimplemented(format!("there is no Raft group {group} here")));
@@ -120,7 +120,7 @@ fn error_status(node: &Node, error: &RaftError<TypeConfig>) -> Status {
     }
 }
 
-type Responses<M> = BoxStream<'static, Result<M, Status>>;
+type Messages<M> = BoxStream<'static, Result<M, Status>>;
 
 fn received<M: Message + Default>(request: Request<M>) -> Result<M, Status> {
     as_encoded(request.into_inner())
@@ -133,20 +133,20 @@ fn respond<M: Message + Default>(message: M) -> Result<Response<M>, Status> {
 /// The first message of a stream, which has the route, and the rest of the stream.
 async fn first_message<M: Message + Default + Send + 'static>(
     request: Request<Streaming<M>>,
-) -> Result<(M, BoxStream<'static, Result<M, Status>>), Status> {
+) -> Result<(M, Messages<M>), Status> {
     let mut requests = request.into_inner().map(|message| message.and_then(as_encoded)).boxed();
     let first = requests.try_next().await?.ok_or_else(|| Status::invalid_argument("the stream has no request"))?;
     Ok((first, requests))
 }
 
-fn with_first<M: Clone + Send + 'static>(first: M, rest: BoxStream<'static, Result<M, Status>>) -> Responses<M> {
+fn with_first<M: Clone + Send + 'static>(first: M, rest: Messages<M>) -> Messages<M> {
     futures_util::stream::iter([Ok(first)]).chain(rest).boxed()
 }
 
 #[tonic::async_trait]
 impl Raft for PeerService {
-    type AppendStream = Responses<v1::AppendResponse>;
-    type ForwardStream = Responses<v1::ForwardResponse>;
+    type AppendStream = Messages<v1::AppendResponse>;
+    type ForwardStream = Messages<v1::ForwardResponse>;
 
     async fn append(
         &self,
@@ -200,7 +200,7 @@ impl Raft for PeerService {
         };
 
         let level = Checkpoint::level(&checkpoint).unwrap_or_default();
-        node.membership().supports_level(level).map_err(Status::failed_precondition)?;
+        node.membership().supports_level(level).map_err(|too_old| Status::failed_precondition(too_old.to_string()))?;
         let checkpoint = blocking(move || Checkpoint::decode(&checkpoint)).await;
         let snapshot = checkpoint.and_then(|checkpoint| types::snapshot_of(checkpoint.into()));
         let snapshot =
@@ -217,6 +217,7 @@ impl Raft for PeerService {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let leader = wire::decode_ballot(request.leader)?;
+        // The successor begins an election, so it must be able to vote for itself.
         if request.to == self.me.node_id {
             node.tail_lost().check_may_vote()?;
             check_can_save_vote(node)?;
@@ -246,7 +247,7 @@ impl Raft for PeerService {
         request: Request<v1::CoordinateRequest>,
     ) -> Result<Response<v1::CoordinateResponse>, Status> {
         let v1::CoordinateRequest { route, request } = received(request)?;
-        self.check(route.as_ref())?;
+        self.check_route(route.as_ref())?;
         let Backend::Node { node, coordinator } = &self.backend else { return Err(still_repairing()) };
         let response = select! {
             response = coordinator(request) => response?,
@@ -262,7 +263,7 @@ impl Raft for PeerService {
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
-        self.check(received(request)?.route.as_ref())?;
+        self.check_route(received(request)?.route.as_ref())?;
         respond(v1::PingResponse {})
     }
 
@@ -314,7 +315,7 @@ impl Raft for PeerService {
 
     async fn entries(&self, request: Request<v1::EntriesRequest>) -> Result<Response<v1::EntriesResponse>, Status> {
         let request = received(request)?;
-        self.check(request.route.as_ref())?;
+        self.check_route(request.route.as_ref())?;
         let query = EntryQuery::of(&request)?;
         let served = match &self.backend {
             Backend::Node { node, .. } => entries::respond(node.log_store(), &query, &self.checkpoint_cache).await,

@@ -99,7 +99,7 @@ impl EntryRequirements {
     /// Whether the entry is a small command that has its own memory pool and may use the disk reserve. The reserve
     /// exists so that an operator can delete records on a full disk. Among the requests of producers and consumers,
     /// only the end of a transaction qualifies.
-    pub fn may_use_reserve(self) -> bool {
+    pub fn is_small(self) -> bool {
         !matches!(self.purpose, Some(WritePurpose::Records | WritePurpose::Freeing))
     }
 }

@@ -78,7 +78,7 @@ impl EntryCollector<'_> {
 
                 let committed = self.report.committed >= Some(gap.to - 1);
                 let query =
-                    EntryQuery { entries: from..gap.to, before, then: gap.anchor, committed, checkpoint_position: 0 };
+                    EntryQuery { entries: from..gap.to, before, after: gap.anchor, committed, checkpoint_position: 0 };
                 match self.ask_peers(&query, repair).await {
                     Remedy::Entries(entries) => {
                         repair.fetched += entries.len();

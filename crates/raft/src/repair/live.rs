@@ -9,7 +9,7 @@
 //! A read of a damaged entry waits meanwhile.
 
 use super::fetch::FetchRound;
-use super::queue::{RepairQueue, RepairRequest, RepairStatus};
+use super::queue::{RepairError, RepairQueue, RepairRequest, RepairStatus};
 use crate::peer::addresses::{Addresses, peer_addresses};
 use crate::peer::{EntryQuery, Peers, take_entries};
 use crate::stop::StopSignal;
@@ -66,6 +66,7 @@ struct RepairJob {
     index: u64,
     /// The entries of the damaged segment, once they are known. Their reports join this job.
     segment: Range<u64>,
+    /// Selects the peer to ask next.
     peer_cursor: usize,
     /// Since when peers report that they have trimmed the entries.
     trimmed_since: Option<clock::Instant>,
@@ -74,8 +75,9 @@ struct RepairJob {
     /// How many repairs have left the segment damaged, and when the last one ended.
     ineffective_repairs: u32,
     repaired_at: Option<clock::Instant>,
-    waiters: Vec<oneshot::Sender<Result<(), String>>>,
-    last_message: String,
+    waiters: Vec<oneshot::Sender<Result<(), RepairError>>>,
+    /// Why the last attempt must be repeated. The same reason is logged only once.
+    retry_reason: String,
 }
 
 impl RepairJob {
@@ -89,6 +91,13 @@ impl RepairJob {
     fn is_paused(&self) -> bool {
         self.is_unreadable() && self.repaired_at.is_some_and(|at| at.elapsed() < UNREADABLE_PAUSE)
     }
+
+    fn finish(self, result: Result<(), RepairError>) {
+        for waiter in self.waiters {
+            // The receiver may be gone.
+            let _ = waiter.send(result.clone());
+        }
+    }
 }
 
 enum AttemptOutcome {
@@ -96,6 +105,13 @@ enum AttemptOutcome {
     /// The worker tries again later. The text is for the log.
     Retry(String),
     Failed(String),
+}
+
+/// Missing entries that no peer has sent.
+struct UnavailableEntries {
+    indexes: Range<u64>,
+    /// What each peer has responded.
+    refusals: String,
 }
 
 pub fn repair_queue(context: LiveRepairContext) -> (RepairQueue, RepairWorker) {
@@ -127,45 +143,46 @@ impl RepairWorker {
             while let Ok(request) = self.requests.try_recv() {
                 add_job(&mut jobs, request);
             }
-            for mut job in std::mem::take(&mut jobs) {
-                let result = match self.attempt(&mut job, &state).await {
-                    AttemptOutcome::Repaired => Ok(()),
-                    AttemptOutcome::Failed(why) => Err(why),
-                    AttemptOutcome::Retry(why) => {
-                        if job.last_message != why {
-                            tracing::warn!("{why}");
-                            job.last_message = why;
-                        }
-                        jobs.push(job);
-                        continue;
-                    }
-                };
+            jobs = self.attempt_all(jobs, &state).await;
 
-                for waiter in job.waiters {
-                    // The receiver may be gone.
-                    let _ = waiter.send(result.clone());
-                }
-            }
-
-            let damaged = !jobs.is_empty();
+            let is_damaged = !jobs.is_empty();
             self.status.is_unreadable.store(jobs.iter().any(RepairJob::is_unreadable), Ordering::Relaxed);
-            if !damaged {
+            if !is_damaged {
                 self.copies.clear();
                 self.clear_damage_note().await;
             }
 
             self.status.damaged.send_if_modified(|since| {
-                let changes = since.is_some() != damaged;
-                *since = damaged.then(|| since.unwrap_or_else(clock::now));
+                let changes = since.is_some() != is_damaged;
+                *since = is_damaged.then(|| since.unwrap_or_else(clock::now));
                 changes
             });
-            if damaged {
+            if is_damaged {
                 select! {
                     () = clock::sleep(self.context.retry_delay) => {}
                     added = next_job(&mut self.requests, &mut jobs) => if added.is_none() { return },
                 }
             }
         }
+    }
+
+    /// Makes one attempt for each job, and responds to the waiters of those that end. Returns the other jobs.
+    async fn attempt_all(&mut self, jobs: Vec<RepairJob>, state: &SharedState) -> Vec<RepairJob> {
+        let mut unfinished = Vec::new();
+        for mut job in jobs {
+            match self.attempt(&mut job, state).await {
+                AttemptOutcome::Repaired => job.finish(Ok(())),
+                AttemptOutcome::Failed(reason) => job.finish(Err(RepairError::Failed { reason })),
+                AttemptOutcome::Retry(reason) => {
+                    if job.retry_reason != reason {
+                        tracing::warn!("{reason}");
+                        job.retry_reason = reason;
+                    }
+                    unfinished.push(job);
+                }
+            }
+        }
+        unfinished
     }
 
     /// Examines the segment of the job's entry, and makes one attempt to repair it.
@@ -189,7 +206,8 @@ impl RepairWorker {
             }
             // A read failed once, or the reader has an old file open. The writer opens the files again.
             Ok(SegmentCondition::Sound(same)) => self.adopt(same).await,
-            Ok(SegmentCondition::Damaged(_)) if job.is_paused() => AttemptOutcome::Retry(job.last_message.clone()),
+            Ok(SegmentCondition::Damaged(_)) if job.is_paused() => AttemptOutcome::Retry(job.retry_reason.clone()),
+            // This may be an earlier segment than that of the entry.
             Ok(SegmentCondition::Damaged(damaged)) => {
                 let end = damaged.end();
                 if index < end {
@@ -225,31 +243,42 @@ impl RepairWorker {
         job: &mut RepairJob,
         state: &SharedState,
     ) -> AttemptOutcome {
-        let damaged = format!("{} is damaged", segment.store().display());
+        let damage = format!("{} is damaged", segment.store().display());
         let last = segment.end() - 1;
         let committed = self.context.shared.committed().map(|committed| committed.index);
         if committed < Some(last) {
             // Raft may still remove uncommitted entries.
-            return AttemptOutcome::Retry(format!("{damaged}, and its last entry, {last}, is not committed yet"));
+            return AttemptOutcome::Retry(format!("{damage}, and its last entry, {last}, is not committed yet"));
         }
-        match self.fetch_missing(&segment, &damaged, job, state).await {
-            Ok(()) => self.replace(segment, &damaged, job).await,
-            Err(attempt) => attempt,
+
+        let addresses = self.peers_in(state);
+        let Err(UnavailableEntries { indexes, refusals }) = self.fetch_missing(&segment, &addresses, job).await else {
+            return self.replace(segment, &damage, job).await;
+        };
+
+        let lacks = format!("{damage} and lacks entries {}..{}", indexes.start, indexes.end);
+        if addresses.is_empty() {
+            self.count_abandoned();
+            return AttemptOutcome::Failed(format!("{lacks}; this node knows no peer"));
         }
+        if job.trimmed_since.is_some_and(|since| since.elapsed() > TRIM_WAIT_MAX) {
+            self.needs_restart = true;
+            self.count_abandoned();
+            let reason = format!("{lacks}{refusals}; the next start can do without these entries");
+            // If this node was the leader, it has had enough time to transfer its leadership.
+            self.context.stop.fail(&reason);
+            return AttemptOutcome::Failed(reason);
+        }
+        AttemptOutcome::Retry(format!("{lacks}{refusals}"))
     }
 
-    /// Gets copies of all missing entries of the segment.
-    ///
-    /// # Errors
-    /// How the attempt ended, if entries are still missing.
+    /// Adds the missing entries of the segment to `copies`.
     async fn fetch_missing(
         &mut self,
         segment: &DamagedSegment,
-        damaged: &str,
+        addresses: &BTreeMap<u64, String>,
         job: &mut RepairJob,
-        state: &SharedState,
-    ) -> Result<(), AttemptOutcome> {
-        let addresses = self.peers_in(state);
+    ) -> Result<(), UnavailableEntries> {
         let missing = segment.missing();
         let is_missing = |index: &u64| missing.iter().any(|gap| (gap.from..gap.to).contains(index));
         self.copies.retain(|index, _| is_missing(index));
@@ -266,38 +295,23 @@ impl RepairWorker {
                 let query = EntryQuery {
                     entries: from..gap.to,
                     before,
-                    then: gap.anchor,
+                    after: gap.anchor,
                     committed: true,
                     checkpoint_position: 0,
                 };
 
-                let description = format!("{damaged} and lacks entries {from}..{}", gap.to);
                 if !addresses.is_empty() {
                     self.note_damage(segment.first_index()).await;
                 }
-                match self.fetch(&query, &addresses, job).await {
-                    Ok(entries) => self.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry))),
-                    Err(_) if addresses.is_empty() => {
-                        self.count_abandoned();
-                        return Err(AttemptOutcome::Failed(format!("{description}; this node knows no peer")));
-                    }
-                    Err(refusals) if job.trimmed_since.is_some_and(|since| since.elapsed() > TRIM_WAIT_MAX) => {
-                        self.needs_restart = true;
-                        self.count_abandoned();
-                        let why = format!("{description}{refusals}; the next start can do without these entries");
-                        // If this node was the leader, it has had enough time to transfer its leadership.
-                        self.context.stop.fail(&why);
-                        return Err(AttemptOutcome::Failed(why));
-                    }
-                    Err(refusals) => return Err(AttemptOutcome::Retry(format!("{description}{refusals}"))),
-                }
+                let entries = self.fetch(&query, addresses, job).await?;
+                self.copies.extend(entries.into_iter().map(|entry| (entry.id.index, entry)));
             }
         }
         Ok(())
     }
 
     /// Writes a new segment from the sound entries and the copies, and puts it in place of the damaged one.
-    async fn replace(&mut self, segment: Box<DamagedSegment>, damaged: &str, job: &mut RepairJob) -> AttemptOutcome {
+    async fn replace(&mut self, segment: Box<DamagedSegment>, damage: &str, job: &mut RepairJob) -> AttemptOutcome {
         let store = segment.store();
         let copies = std::mem::take(&mut self.copies);
         let entries = copies.len() as u64;
@@ -317,11 +331,11 @@ impl RepairWorker {
             Err(bad @ OpenError::BadCopy { .. }) => {
                 tracing::error!(%bad, "a peer sent entries that do not match this log");
                 job.peer_cursor += 1;
-                AttemptOutcome::Retry(format!("{damaged}: {bad}"))
+                AttemptOutcome::Retry(format!("{damage}: {bad}"))
             }
             Err(error) => {
                 self.copies = copies;
-                AttemptOutcome::Retry(format!("{damaged}, and the repaired copy cannot be written: {error}"))
+                AttemptOutcome::Retry(format!("{damage}, and the repaired copy cannot be written: {error}"))
             }
         }
     }
@@ -358,16 +372,13 @@ impl RepairWorker {
         }
     }
 
-    /// Asks each peer once.
-    ///
-    /// # Errors
-    /// The responses of all peers.
+    /// Asks each peer at most once, and returns the first entries that one of them sends.
     async fn fetch(
         &self,
         query: &EntryQuery,
         addresses: &BTreeMap<u64, String>,
         job: &mut RepairJob,
-    ) -> Result<Vec<Entry>, String> {
+    ) -> Result<Vec<Entry>, UnavailableEntries> {
         let mut round = FetchRound::new(&self.context.peers, addresses, query, &mut job.peer_cursor);
         while let Some(response) = round.next_response().await {
             if !response.checkpoint.is_empty() {
@@ -381,7 +392,7 @@ impl RepairWorker {
                 Err(why) => round.skip_peer(&why),
             }
         }
-        Err(round.refusals())
+        Err(UnavailableEntries { indexes: query.entries.clone(), refusals: round.refusals() })
     }
 
     /// Asks the writer to switch to the repaired segment.

@@ -21,10 +21,19 @@ pub struct SuspectedDamage {
     pub index: u64,
 }
 
+/// Why a segment will not be repaired.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum RepairError {
+    #[error("the node is stopping")]
+    Stopping,
+    /// No peer has the entries, or the writer has failed.
+    #[error("{reason}")]
+    Failed { reason: String },
+}
+
 pub(super) struct RepairRequest {
     pub index: u64,
-    /// The error says why the segment will not be repaired.
-    pub reply: oneshot::Sender<Result<(), String>>,
+    pub reply: oneshot::Sender<Result<(), RepairError>>,
 }
 
 /// Receives reports of damage. Cheap to clone.
@@ -46,13 +55,12 @@ impl RepairQueue {
     /// Returns when the segment with entry `index` is readable again; at once if it is not damaged.
     ///
     /// # Errors
-    /// The reason, if waiting does not help.
-    pub async fn repair(&self, index: u64) -> Result<(), String> {
+    /// If waiting does not help.
+    pub async fn repair(&self, index: u64) -> Result<(), RepairError> {
         probe(|| SuspectedDamage { index });
-        let gone = |_| "the node is stopping".to_owned();
         let (reply, result) = oneshot::channel();
-        self.requests.send(RepairRequest { index, reply }).map_err(|_| gone(()))?;
-        result.await.unwrap_or_else(|_| Err(gone(())))
+        self.requests.send(RepairRequest { index, reply }).map_err(|_| RepairError::Stopping)?;
+        result.await.unwrap_or(Err(RepairError::Stopping))
     }
 
     /// As [`RepairQueue::repair`], but does not wait.

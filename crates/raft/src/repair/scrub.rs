@@ -112,7 +112,7 @@ impl Node {
                 reason = self.stopped() => return Err(reason),
                 repaired = self.log_store().repair_queue().repair(index) => match repaired {
                     Ok(()) => progress.repaired += 1,
-                    Err(why) => failures.push(why),
+                    Err(error) => failures.push(error.to_string()),
                 },
             }
             on_progress(progress);

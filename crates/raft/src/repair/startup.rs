@@ -52,6 +52,14 @@ pub(crate) struct RecoveredStorage {
     pub repaired: Option<usize>,
 }
 
+/// What follows a repair.
+#[derive(PartialEq, Eq)]
+enum NextStep {
+    OpenAgain,
+    /// The damage cannot be repaired, so the start fails.
+    GiveUp,
+}
+
 impl LogOpener {
     /// # Errors
     /// The damage, if it cannot be repaired or there is no peer. The log has lost nothing more by then.
@@ -73,7 +81,7 @@ impl LogOpener {
             };
             tracing::warn!(%error, "the log is damaged");
             self.context.counters.lock().is_repairing = true;
-            if !self.repair(&mut repair).await? {
+            if self.repair(&mut repair).await? == NextStep::GiveUp {
                 return Err(error);
             }
         }
@@ -99,32 +107,31 @@ impl LogOpener {
         .await
     }
 
-    /// Repairs what it can. Returns whether the caller should open the log again.
-    async fn repair(&self, repair: &mut RepairProgress) -> Result<bool, StartError> {
+    /// Repairs the log in rounds. Each round surveys the damage, fetches missing entries, and writes them.
+    async fn repair(&self, repair: &mut RepairProgress) -> Result<NextStep, StartError> {
         loop {
-            let found = match self.survey().await {
+            let source = match self.survey().await {
                 // If the end of the log cannot be read now, a later start may be able to read it.
-                Ok(source) if source.report().damaged && is_end_certain(&source.report()) => Some(source),
-                _ => None,
-            };
-
-            let Some(source) = found else {
-                // The damage may have been a single failed read. So the log is opened once more.
-                repair.empty_surveys += 1;
-                return Ok(repair.empty_surveys == 1);
+                Ok(source) if source.report().damaged && is_end_certain(&source.report()) => source,
+                // The damage is repaired, or was a single failed read. So the log is opened once more.
+                _ => {
+                    repair.empty_surveys += 1;
+                    return Ok(if repair.empty_surveys == 1 { NextStep::OpenAgain } else { NextStep::GiveUp });
+                }
             };
 
             let report = source.report();
-            let stuck = repair.previous_report.as_ref() == Some(&report);
-            if stuck && (report.missing.is_empty() || repair.fetched == repair.fetched_before) {
-                return Ok(false);
+            let is_unchanged = repair.previous_report.as_ref() == Some(&report);
+            // Another round helps only if entries are missing, and the last round has fetched some.
+            if is_unchanged && (report.missing.is_empty() || repair.fetched == repair.fetched_before) {
+                return Ok(NextStep::GiveUp);
             }
             repair.fetched_before = repair.fetched;
             if !self.knows_peers(&report).await {
-                return Ok(false);
+                return Ok(NextStep::GiveUp);
             }
 
-            if stuck {
+            if is_unchanged {
                 // The last round fetched too little to complete a store.
                 repair.round_bytes = repair.round_bytes.saturating_mul(2);
             }
@@ -149,13 +156,14 @@ impl LogOpener {
                 source: Arc::new(source),
             };
             collector.fetch_missing(repair).await;
+            // A peer's checkpoint that covers the whole log leaves nothing to repair.
             let is_replaced = repair.plan.start.as_ref().is_some_and(|start| start.next_index() >= report.end);
-            self.apply(repair).await?;
+            self.apply_plan(repair).await?;
             repair.previous_report = Some(report);
             // Something was repaired, so opening the log may work now.
             repair.empty_surveys = 0;
             if is_replaced {
-                return Ok(true);
+                return Ok(NextStep::OpenAgain);
             }
         }
     }
@@ -167,16 +175,18 @@ impl LogOpener {
         blocking(move || EntrySource::new(disk, &dir, &config)).await
     }
 
-    async fn apply(&self, repair: &mut RepairProgress) -> Result<(), StartError> {
+    /// Writes the fetched entries to the log. If they do not match it, drops them and moves to the next peer.
+    async fn apply_plan(&self, repair: &mut RepairProgress) -> Result<(), StartError> {
         let disk = self.disk.clone();
         let dir = self.dir.clone();
         let config = self.config.clone();
         let mut plan = std::mem::take(&mut repair.plan);
         let vote = self.vote.clone();
         let (plan, applied) = blocking(move || {
-            let copies = plan.copies.values().map(|copy| copy.id.term);
-            let start = plan.start.iter().filter_map(|start| start.last).map(|last| last.term);
-            let raised = vote.raise(copies.chain(start).max().unwrap_or_default());
+            // The vote must never be older than an entry of the log.
+            let copy_terms = plan.copies.values().map(|copy| copy.id.term);
+            let start_term = plan.start.as_ref().and_then(|start| start.last).map(|last| last.term);
+            let raised = vote.raise(copy_terms.chain(start_term).max().unwrap_or_default());
             let applied = raised.and_then(|()| seedlog_log::repair(&*disk, &dir, &config, &plan));
             plan.end = None;
             plan.end_lost = false;

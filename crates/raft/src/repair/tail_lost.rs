@@ -19,7 +19,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tonic::Status as Refusal;
+use tonic::Status;
 
 const MAGIC: [u8; 8] = *b"SLTAILL1";
 
@@ -125,21 +125,21 @@ impl TailLostMarker {
 
     /// # Errors
     /// If the marker is set.
-    pub fn check_may_vote(&self) -> Result<(), Refusal> {
+    pub fn check_may_vote(&self) -> Result<(), Status> {
         if self.is_tail_lost() {
-            return Err(Refusal::unavailable("this node has lost the end of its log, and does not vote"));
+            return Err(Status::unavailable("this node has lost the end of its log, and does not vote"));
         }
         Ok(())
     }
 
     /// # Errors
     /// If the marker is set and `leader` does not know of the loss.
-    pub fn check_may_append(&self, leader: &Vote) -> Result<(), Refusal> {
+    pub fn check_may_append(&self, leader: &Vote) -> Result<(), Status> {
         if !self.is_tail_lost() || self.informed_leader.borrow().as_ref() == Some(leader) {
             return Ok(());
         }
         self.refused_leader.send(Some(*leader));
-        Err(Refusal::unavailable("this node has lost the end of its log, and must tell the leader first"))
+        Err(Status::unavailable("this node has lost the end of its log, and must tell the leader first"))
     }
 }
 

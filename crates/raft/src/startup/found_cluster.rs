@@ -2,7 +2,7 @@
 //! surviving node. This works on the files directly, before the node starts.
 
 use crate::readiness::restored::RestoredFile;
-use crate::storage::vote::VoteFile;
+use crate::storage::vote::{SaveVoteError, VoteFile};
 use crate::types::{Membership, Peer, Vote, encode_membership};
 use rand::Rng as _;
 use seedlog_log::{Config, Identity, OpenError, WriteError, change_owner};
@@ -22,7 +22,7 @@ pub enum FoundClusterError {
     #[error(transparent)]
     Write(#[from] WriteError),
     #[error("cannot {0}")]
-    Vote(String),
+    Vote(SaveVoteError),
 }
 
 /// Makes `founder` the owner of the log in `dir`, and the first and only voter of a new cluster. All entries stay, and

@@ -38,21 +38,21 @@ const RESERVE_GROWN_FILE: &str = "reserve_grown";
 pub struct DiskSpace {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    reserve_bytes: u64,
+    configured_reserve_bytes: u64,
+    /// See [`DiskSpace::try_grow_reserve`].
     is_reserve_grown: AtomicBool,
     checkpoint_bytes: AtomicU64,
-    /// See [`DiskSpace::set_relocation_needs`].
-    copy_bytes_max: AtomicU64,
-    overhead_bytes: AtomicU64,
-    /// The size of the log, up to `copy_bytes_max`.
-    copy_bytes: AtomicU64,
+    relocation_copy_bytes_max: AtomicU64,
+    relocation_overhead_bytes: AtomicU64,
+    /// The size of the log, up to `relocation_copy_bytes_max`.
+    relocation_copy_bytes: AtomicU64,
     measured: Mutex<Option<Measurement>>,
     overrun: Mutex<Option<ReserveOverrun>>,
     measuring: Arc<Semaphore>,
     /// When the running probe began.
     probe_started_at: Mutex<Option<Instant>>,
     /// The space that is reserved for entries that may not be written yet.
-    reserved_bytes: Arc<AtomicU64>,
+    total_reserved: Arc<AtomicU64>,
 }
 
 /// Space that is reserved for entries. Drop this value when the entries are on the disk, or will never be written.
@@ -99,32 +99,32 @@ impl DiskSpace {
         DiskSpace {
             disk,
             dir,
-            reserve_bytes,
+            configured_reserve_bytes: reserve_bytes,
             is_reserve_grown: AtomicBool::new(false),
             checkpoint_bytes: AtomicU64::new(0),
-            copy_bytes_max: AtomicU64::new(0),
-            overhead_bytes: AtomicU64::new(0),
-            copy_bytes: AtomicU64::new(0),
+            relocation_copy_bytes_max: AtomicU64::new(0),
+            relocation_overhead_bytes: AtomicU64::new(0),
+            relocation_copy_bytes: AtomicU64::new(0),
             measured: Mutex::new(None),
             overrun: Mutex::new(None),
             probe_started_at: Mutex::new(None),
             measuring: Arc::new(Semaphore::new(MEASURING_MAX)),
-            reserved_bytes: Arc::default(),
+            total_reserved: Arc::default(),
         }
     }
 
     /// Relocation may have to copy up to `copy_bytes_max` before it frees a segment, and may grow the whole log by
     /// `overhead_bytes`.
     pub fn set_relocation_needs(&self, copy_bytes_max: u64, overhead_bytes: u64) {
-        self.copy_bytes_max.store(copy_bytes_max, Ordering::Relaxed);
-        self.overhead_bytes.store(overhead_bytes, Ordering::Relaxed);
+        self.relocation_copy_bytes_max.store(copy_bytes_max, Ordering::Relaxed);
+        self.relocation_overhead_bytes.store(overhead_bytes, Ordering::Relaxed);
     }
 
     /// Updates the sizes of the checkpoint and the log, on which the reserve depends. Reads no file.
     pub fn update_log_sizes(&self, log: &Reader) {
         self.checkpoint_bytes.store(log.checkpoint_bytes(), Ordering::Relaxed);
 
-        let copy_bytes_max = self.copy_bytes_max.load(Ordering::Relaxed);
+        let copy_bytes_max = self.relocation_copy_bytes_max.load(Ordering::Relaxed);
         let mut log_bytes = 0;
         for segment_bytes in log.segment_sizes() {
             log_bytes += segment_bytes;
@@ -132,12 +132,12 @@ impl DiskSpace {
                 break;
             }
         }
-        self.copy_bytes.store(log_bytes.min(copy_bytes_max), Ordering::Relaxed);
+        self.relocation_copy_bytes.store(log_bytes.min(copy_bytes_max), Ordering::Relaxed);
     }
 
     /// The room that relocation needs to get past all segments, even if all their records are live.
     pub fn relocation_room_bytes(&self) -> u64 {
-        self.copy_bytes.load(Ordering::Relaxed) + self.overhead_bytes.load(Ordering::Relaxed)
+        self.relocation_copy_bytes.load(Ordering::Relaxed) + self.relocation_overhead_bytes.load(Ordering::Relaxed)
     }
 
     /// The reserve that includes [`DiskSpace::relocation_room_bytes`].
@@ -169,7 +169,7 @@ impl DiskSpace {
     /// The space that records leave free. It grows with the checkpoints, so that a trim still fits after them.
     pub fn reserve_bytes(&self) -> u64 {
         let grown_bytes = if self.is_reserve_grown.load(Ordering::Relaxed) { self.grown_reserve_bytes() } else { 0 };
-        self.reserve_bytes.max(grown_bytes).max(2 * self.for_checkpoints_bytes())
+        self.configured_reserve_bytes.max(grown_bytes).max(2 * self.for_checkpoints_bytes())
     }
 
     /// Measures the free space, without that for checkpoints. Blocking. If the file system does not report it, the
@@ -220,6 +220,7 @@ impl DiskSpace {
         use_reserve: bool,
     ) -> Result<DiskReservation, DiskFullError> {
         let mut reserved = self.reserve(WritePurpose::Records, bytes).await;
+        // The leader must learn of the shortage, even if the entries fit into the reserve.
         let wanted_bytes = reserved.as_ref().err().map(|full| full.wanted_bytes);
         if reserved.is_err() && use_reserve {
             reserved = self.reserve(WritePurpose::Freeing, bytes).await;
@@ -255,7 +256,7 @@ impl DiskSpace {
 
     /// The space that is reserved for entries that may not be written yet.
     pub fn reserved_bytes(&self) -> u64 {
-        self.reserved_bytes.load(Ordering::Relaxed)
+        self.total_reserved.load(Ordering::Relaxed)
     }
 
     /// Reserves space for entries.
@@ -268,14 +269,14 @@ impl DiskSpace {
         bytes: u64,
     ) -> Result<DiskReservation, DiskFullError> {
         let kept_bytes = purpose.kept_bytes(self.reserve_bytes());
-        let total_reserved = self.reserved_bytes.clone();
-        let reserved = total_reserved.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let total_reserved = self.total_reserved.clone();
+        let wanted_bytes = total_reserved.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let reservation = DiskReservation { bytes, total_reserved };
 
-        let needed = kept_bytes.saturating_add(reserved);
+        let needed = kept_bytes.saturating_add(wanted_bytes);
         let measured = *self.measured.lock();
         // Other programs may have written since the last measurement. So only a small reservation may rely on it.
-        let is_small = reserved <= self.reserve_bytes() / 8;
+        let is_small = wanted_bytes <= self.reserve_bytes() / 8;
         if is_small && measured.is_some_and(|last| last.free_bytes > needed && last.at.elapsed() < MEASUREMENT_AGE_MAX)
         {
             return Ok(reservation);
@@ -286,7 +287,7 @@ impl DiskSpace {
         if free_bytes > needed {
             return Ok(reservation);
         }
-        Err(DiskFullError { wanted_bytes: reserved, free_bytes, reserve_bytes: kept_bytes })
+        Err(DiskFullError { wanted_bytes, free_bytes, reserve_bytes: kept_bytes })
     }
 }
 

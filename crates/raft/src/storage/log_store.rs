@@ -2,7 +2,7 @@
 //! all writes to the writer.
 
 use crate::peer::budget::{self, entries_bytes_max};
-use crate::repair::queue::RepairQueue;
+use crate::repair::queue::{RepairError, RepairQueue};
 use crate::storage::deferred_payloads::without_payload;
 use crate::storage::entry_reservation::EntryReservation;
 use crate::storage::recent_entries::{RecentEntries, SplitRead};
@@ -28,6 +28,17 @@ use std::time::Duration;
 const REPAIRS_MAX: u32 = 3;
 /// How long an append waits for the installation of the snapshot before it.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a read has failed, although it waits for the repair of damage.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreReadError {
+    #[error(transparent)]
+    Read(ReadError),
+    #[error(transparent)]
+    Repair(RepairError),
+    #[error("entry {index} is not on the disk")]
+    NotOnDisk { index: u64 },
+}
 
 #[derive(Clone)]
 pub struct LogStore {
@@ -89,7 +100,7 @@ impl LogStore {
         &self,
         topics: &Arc<seedlog_state::topics::Topics>,
         applied_index: u64,
-    ) -> Result<Option<LazyCheckpoint>, String> {
+    ) -> Result<Option<LazyCheckpoint>, StoreReadError> {
         let Some(durable) = self.recent().durable_end().checked_sub(1) else { return Ok(None) };
         let last = applied_index.min(durable);
         let mut repairs = 0;
@@ -135,7 +146,7 @@ impl LogStore {
     pub async fn log_entries(&self, mut range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let mut repairs = 0;
         loop {
-            let SplitRead { disk, mut memory, epoch } = self.shared.recent().view(range.clone(), bytes_max);
+            let SplitRead { disk, mut memory, epoch } = self.shared.recent().split_read(range.clone(), bytes_max);
             if disk.is_empty() {
                 budget::truncate_to_fit(&mut memory, bytes_max);
                 return Ok(memory);
@@ -163,6 +174,7 @@ impl LogStore {
             };
             match entries.last() {
                 None => return Err(io::Error::other(format!("entry {} is not on the disk", disk.start))),
+                // The entries in memory follow only if the byte limit has not cut the read short.
                 Some(last) if last.id.index + 1 == disk.end => entries.extend(memory),
                 Some(_) => {}
             }
@@ -174,14 +186,12 @@ impl LogStore {
 
     /// The append time of a committed and durable entry. An entry in memory has the time of its proposal instead, which
     /// is 0 for a blank entry.
-    pub async fn append_time_ms(&self, index: u64) -> Result<u64, String> {
+    pub async fn append_time_ms(&self, index: u64) -> Result<u64, StoreReadError> {
         let mut repairs = 0;
         loop {
             let reader = self.reader.clone();
             match self.shared.read(move || reader.entries(index, index + 1, 0)).await {
-                Ok(read) => {
-                    return read.first().map(|it| it.time_ms).ok_or(format!("entry {index} is not on the disk"));
-                }
+                Ok(read) => return read.first().map(|it| it.time_ms).ok_or(StoreReadError::NotOnDisk { index }),
                 Err(error) => self.wait_for_repair(&error, &mut repairs).await?,
             }
         }
@@ -192,11 +202,13 @@ impl LogStore {
     ///
     /// # Errors
     /// If the entry cannot be repaired, or the read already waited for [`REPAIRS_MAX`] repairs.
-    pub async fn wait_for_repair(&self, error: &ReadError, repairs: &mut u32) -> Result<(), String> {
+    pub async fn wait_for_repair(&self, error: &ReadError, repairs: &mut u32) -> Result<(), StoreReadError> {
         *repairs += 1;
         match error.damaged_index() {
-            Some(index) if *repairs <= REPAIRS_MAX => self.repair_queue.repair(index).await,
-            _ => Err(error.to_string()),
+            Some(index) if *repairs <= REPAIRS_MAX => {
+                self.repair_queue.repair(index).await.map_err(StoreReadError::Repair)
+            }
+            _ => Err(StoreReadError::Read(error.clone())),
         }
     }
 
@@ -298,7 +310,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 }
             };
 
-            // openraft installs a snapshot in one task and appends the entries after it in another.
+            // openraft installs a snapshot in one task and appends the entries after it in another. So entries beyond
+            // the end of the log wait for the snapshot that closes the gap.
             let next_index = gap.last.map_or(0, |last| last.index + 1);
             let is_ahead = gap.found.index > next_index;
             let installed =

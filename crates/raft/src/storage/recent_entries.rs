@@ -28,7 +28,8 @@ pub struct RecentEntries {
     entries: VecDeque<RecentEntry>,
     memory_bytes: usize,
     /// How many of `entries`, from the front, are durable.
-    durable: usize,
+    durable_count: usize,
+    /// Durable entries stay in memory as long as all entries together are not larger than this.
     keep_bytes_max: usize,
 }
 
@@ -58,7 +59,16 @@ impl RecentEntries {
     /// Begins without entries in memory. All entries up to `last` are durable.
     pub fn new(purged: Option<EntryId>, last: Option<EntryId>, keep_bytes_max: usize) -> RecentEntries {
         let entries = VecDeque::new();
-        RecentEntries { epoch: 0, memory_cuts: 0, purged, last, entries, memory_bytes: 0, durable: 0, keep_bytes_max }
+        RecentEntries {
+            epoch: 0,
+            memory_cuts: 0,
+            purged,
+            last,
+            entries,
+            memory_bytes: 0,
+            durable_count: 0,
+            keep_bytes_max,
+        }
     }
 
     pub fn epoch(&self) -> u64 {
@@ -92,7 +102,7 @@ impl RecentEntries {
 
     /// The index after the last entry that is durable and not affected by a pending truncation.
     pub fn durable_end(&self) -> u64 {
-        self.memory_start() + self.durable as u64
+        self.memory_start() + self.durable_count as u64
     }
 
     /// The id of the entry `index`, if it is in memory.
@@ -102,7 +112,7 @@ impl RecentEntries {
 
     /// The bytes of the records of `term` that are not durable.
     pub fn unsynced_bytes(&self, term: u64) -> usize {
-        let unsynced = self.entries.range(self.durable..).map(|held| &held.entry);
+        let unsynced = self.entries.range(self.durable_count..).map(|held| &held.entry);
         unsynced
             .filter(|entry| entry.kind == EntryKind::Records && entry.id.term == term)
             .map(|it| it.payload.len())
@@ -144,7 +154,7 @@ impl RecentEntries {
         for taken in self.entries.drain(keep..) {
             self.memory_bytes -= memory_size(&taken.entry);
         }
-        self.durable = self.durable.min(keep);
+        self.durable_count = self.durable_count.min(keep);
         self.last = last.max(self.purged);
 
         assert_eq!(self.next_index(), from, "a truncation after {last:?} left the log ending at {:?}", self.last);
@@ -157,7 +167,7 @@ impl RecentEntries {
         assert!(upto.index < self.next_index(), "a purge up to {upto}, but the log ends at {:?}", self.last);
 
         self.purged = self.purged.max(Some(upto));
-        while self.entries.front().is_some_and(|first| first.entry.id.index <= upto.index) && self.durable > 0 {
+        while self.entries.front().is_some_and(|first| first.entry.id.index <= upto.index) && self.durable_count > 0 {
             self.forget_front();
         }
     }
@@ -169,7 +179,7 @@ impl RecentEntries {
             self.epoch += 1;
             self.entries.clear();
             self.memory_bytes = 0;
-            self.durable = 0;
+            self.durable_count = 0;
             self.last = Some(last);
         } else {
             self.purge(last);
@@ -181,18 +191,21 @@ impl RecentEntries {
     pub fn mark_synced(&mut self, upto: u64, epoch: u64) {
         assert!(epoch <= self.epoch, "a sync of epoch {epoch}, but the log is in epoch {}", self.epoch);
 
-        while self.entries.get(self.durable).is_some_and(|next| next.entry.id.index <= upto && next.epoch <= epoch) {
-            self.durable += 1;
+        while let Some(next) = self.entries.get(self.durable_count)
+            && next.entry.id.index <= upto
+            && next.epoch <= epoch
+        {
+            self.durable_count += 1;
         }
         let keep_bytes_max = if buggify!("tail_forgotten") { 0 } else { self.keep_bytes_max };
-        while self.memory_bytes > keep_bytes_max && self.durable > 0 {
+        while self.memory_bytes > keep_bytes_max && self.durable_count > 0 {
             self.forget_front();
         }
     }
 
     /// Removes the durable entries from memory. The disk has them.
     pub fn forget_durable(&mut self) {
-        while self.durable > 0 {
+        while self.durable_count > 0 {
             self.forget_front();
         }
     }
@@ -205,17 +218,18 @@ impl RecentEntries {
         assert!(first <= next, "the log starts at index {first}, but its next index is {next}");
 
         let held = self.entries.len();
-        assert!(self.durable <= held, "{} of the {held} entries in memory are durable", self.durable);
+        assert!(self.durable_count <= held, "{} of the {held} entries in memory are durable", self.durable_count);
     }
 
     fn forget_front(&mut self) {
         let forgotten = self.entries.pop_front().expect("what is durable is held");
         self.memory_bytes -= memory_size(&forgotten.entry);
-        self.durable -= 1;
+        self.durable_count -= 1;
     }
 
-    /// Says where the entries of `range` are. Leaves out indexes that the log does not have.
-    pub fn view(&self, range: Range<u64>, bytes_max: usize) -> SplitRead {
+    /// Says where the entries of `range` are, and copies those in memory: up to `bytes_max`, but at least one. Leaves
+    /// out indexes that the log does not have.
+    pub fn split_read(&self, range: Range<u64>, bytes_max: usize) -> SplitRead {
         let from = range.start.max(self.first_index()).min(self.next_index());
         let to = range.end.min(self.next_index()).max(from);
         let disk = from..to.min(self.memory_start()).max(from);
@@ -262,7 +276,7 @@ mod tests {
 
     /// What a reader of the whole log gets: the indexes on the disk, and the ids in memory.
     fn seen(recent: &RecentEntries) -> (Range<u64>, Vec<EntryId>) {
-        let view = recent.view(0..u64::MAX, usize::MAX);
+        let view = recent.split_read(0..u64::MAX, usize::MAX);
         (view.disk, view.memory.iter().map(|entry| entry.id).collect())
     }
 
@@ -299,7 +313,7 @@ mod tests {
         let mut recent = ten();
         recent.append(&entries(1, 10..13)).unwrap();
         for range in [13..14, 20..30, 5..5] {
-            let view = recent.view(range, 0);
+            let view = recent.split_read(range, 0);
             assert!(view.disk.is_empty() && view.memory.is_empty());
         }
     }
@@ -360,7 +374,7 @@ mod tests {
         recent.append(&entries(1, 10..12)).unwrap();
         recent.purge(id(1, 3));
         assert_eq!(seen(&recent), (4..10, vec![id(1, 10), id(1, 11)]));
-        assert_eq!(recent.view(0..2, usize::MAX).disk, 4..4);
+        assert_eq!(recent.split_read(0..2, usize::MAX).disk, 4..4);
     }
 
     #[test]
@@ -387,7 +401,7 @@ mod tests {
     fn a_read_is_cut_by_bytes_but_never_to_nothing() {
         let mut recent = ten();
         recent.append(&entries(1, 10..15)).unwrap();
-        assert_eq!(recent.view(11..15, 5).memory.len(), 2);
-        assert_eq!(recent.view(11..15, 1).memory.len(), 1);
+        assert_eq!(recent.split_read(11..15, 5).memory.len(), 2);
+        assert_eq!(recent.split_read(11..15, 1).memory.len(), 1);
     }
 }

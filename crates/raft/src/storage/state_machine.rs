@@ -134,7 +134,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let began = clock::now();
         let mut payloads = PayloadReader::default();
         let mut responses = Vec::new();
-        let mut applied = 0;
+        let mut applied_count = 0;
         let mut last = None;
         let mut proposed_here = false;
         while let Some(next) = entries.next().await {
@@ -151,8 +151,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 proposed_here = true;
                 responses.push((responder, outcome));
             }
-            applied += 1;
-            if applied % PUBLISH_EVERY.get() == 0 || is_large {
+            applied_count += 1;
+            if applied_count % PUBLISH_EVERY.get() == 0 || is_large {
                 self.respond(&mut responses, began);
             }
         }

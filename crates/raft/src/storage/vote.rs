@@ -3,10 +3,18 @@
 use crate::types::Vote;
 use seedlog_log::{Identity, OpenError, atomic_file};
 use seedlog_runtime::disk::Disk;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const MAGIC: [u8; 8] = *b"SLVOTE01";
+
+#[derive(Debug, thiserror::Error)]
+#[error("save the vote in {}: {error}", path.display())]
+pub struct SaveVoteError {
+    path: PathBuf,
+    error: io::Error,
+}
 
 /// Reads and atomically replaces the file `vote`. Its body has this layout:
 ///
@@ -73,10 +81,10 @@ impl VoteFile {
     /// The vote is durable when this function returns.
     ///
     /// # Errors
-    /// The file and the reason. As any failed write, this is final.
-    pub fn save(&self, vote: &Vote) -> Result<(), String> {
+    /// If the file cannot be written. As any failed write, this is final.
+    pub fn save(&self, vote: &Vote) -> Result<(), SaveVoteError> {
         atomic_file::replace(&*self.disk, &self.path, MAGIC, &encode(vote, self.owner))
-            .map_err(|error| format!("save the vote in {}: {error}", self.path.display()))
+            .map_err(|error| SaveVoteError { path: self.path.clone(), error })
     }
 }
 

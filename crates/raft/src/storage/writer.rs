@@ -23,7 +23,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 mod queue;
 
@@ -60,9 +60,9 @@ pub fn start(context: WriterContext) -> WriterQueue {
         stop: stop.clone(),
         failure: None,
         requests,
-        queue: queue.requests.downgrade(),
+        tick_sender: queue.requests.downgrade(),
         pending: VecDeque::new(),
-        seal_timer: SealTimer { since: clock::now(), is_scheduled: false, is_due: false },
+        seal_timer: SealTimer { last_batch_at: clock::now(), is_scheduled: false, is_due: false },
     };
     stop.spawn_essential("log writer", writer.run());
     queue
@@ -70,8 +70,7 @@ pub fn start(context: WriterContext) -> WriterQueue {
 
 /// Schedules the seal that follows the last batch when the log becomes idle.
 struct SealTimer {
-    /// The time of the last batch.
-    since: clock::Instant,
+    last_batch_at: clock::Instant,
     /// A tick is scheduled. There is never more than one.
     is_scheduled: bool,
     /// A tick has arrived and has not been handled yet.
@@ -104,9 +103,12 @@ struct Writer {
     shared: Arc<SharedLog>,
     disk_space: Arc<DiskSpace>,
     stop: StopSignal,
+    /// Why a write has failed. All later requests fail with this reason.
     failure: Option<String>,
     requests: mpsc::UnboundedReceiver<WriterRequest>,
-    queue: mpsc::WeakUnboundedSender<WriterRequest>,
+    /// Sends to `requests`. It is weak, so that the writer ends when the other senders are gone.
+    tick_sender: mpsc::WeakUnboundedSender<WriterRequest>,
+    /// The requests that were received and not handled yet.
     pending: VecDeque<WriterRequest>,
     seal_timer: SealTimer,
 }
@@ -114,11 +116,12 @@ struct Writer {
 impl Writer {
     async fn run(mut self) {
         self.schedule_tick();
-        while let Some(request) = self.next().await {
+        while let Some(request) = self.next_request().await {
             self.disk_space.update_log_sizes(&self.reader);
             if self.failure.is_some() {
-                if let Some(done) = self.refuse(request) {
-                    drop(done);
+                let is_shutdown = matches!(request, WriterRequest::Shutdown { .. });
+                self.refuse(request);
+                if is_shutdown {
                     return;
                 }
                 continue;
@@ -130,26 +133,26 @@ impl Writer {
                     self.write_batch(batch).await;
                 }
                 WriterRequest::Committed { index } => self.log().set_committed(index),
-                WriterRequest::Truncate { from } => drop(self.write(move |log| log.truncate_from(from)).await),
+                WriterRequest::Truncate { from } => drop(self.run_step(move |log| log.truncate_from(from)).await),
                 WriterRequest::Purge { upto } => {
-                    let purged = self.write(move |log| log.purge(upto)).await;
-                    self.remove(purged);
+                    let purged = self.run_step(move |log| log.purge(upto)).await;
+                    self.queue_removal(purged);
                 }
                 WriterRequest::Vote { vote, done } => {
                     self.save_vote(vote).await;
                     self.respond(done);
                 }
                 WriterRequest::Install { checkpoint, done } => {
-                    let purged = self.write(move |log| log.install(&checkpoint)).await;
-                    self.remove(purged);
+                    let purged = self.run_step(move |log| log.install(&checkpoint)).await;
+                    self.queue_removal(purged);
                     self.respond(done);
                 }
                 WriterRequest::Close { index, done } => {
-                    self.write(move |log| log.close(index)).await;
+                    self.run_step(move |log| log.close(index)).await;
                     self.respond(done);
                 }
                 WriterRequest::Adopt { repaired, done } => {
-                    let adopted = self.write(move |log| log.adopt(&repaired)).await;
+                    let adopted = self.run_step(move |log| log.adopt(&repaired)).await;
                     // The receiver may be gone.
                     let _ = done.send(self.outcome().map(|()| adopted.unwrap_or_default()));
                 }
@@ -175,14 +178,15 @@ impl Writer {
 
     async fn close_log(&mut self) {
         if self.log().needs_seal() {
-            self.write(seedlog_log::Writer::seal).await;
+            self.run_step(seedlog_log::Writer::seal).await;
         }
+        // The inner error does not stop the node, because the note only saves time at the next start.
         if self.failure.is_none()
-            && let Some(Err(error)) = self.write(|log| Ok(log.note_stop())).await
+            && let Some(Err(error)) = self.run_step(|log| Ok(log.note_stop())).await
         {
             tracing::warn!(%error, "cannot record where the log ends; the next start will run crash recovery");
         }
-        self.write(|log| log.finish_deferred()).await;
+        self.run_step(|log| log.finish_deferred()).await;
     }
 
     /// Lets another thread write the checkpoint of a new segment.
@@ -201,7 +205,7 @@ impl Writer {
     }
 
     /// Returns the next request, after moving all queued requests to `pending`.
-    async fn next(&mut self) -> Option<WriterRequest> {
+    async fn next_request(&mut self) -> Option<WriterRequest> {
         if self.pending.is_empty() && !self.seal_timer.is_due {
             let request = self.requests.recv().await?;
             self.add_pending(request);
@@ -210,14 +214,14 @@ impl Writer {
         while let Ok(request) = self.requests.try_recv() {
             self.add_pending(request);
         }
-        if let Some(request) = self.take() {
+        if let Some(request) = self.pop_pending() {
             return Some(request);
         }
         self.seal_timer.is_due = false;
         Some(WriterRequest::Tick)
     }
 
-    fn take(&mut self) -> Option<WriterRequest> {
+    fn pop_pending(&mut self) -> Option<WriterRequest> {
         let request = self.pending.pop_front()?;
         self.shared.write_metrics.queued.fetch_sub(1, Ordering::Relaxed);
         Some(request)
@@ -243,7 +247,7 @@ impl Writer {
     fn take_batch(&mut self) -> WriteBatch {
         let mut batch = WriteBatch::default();
         let mut bytes = 0;
-        while let Some(request) = self.take() {
+        while let Some(request) = self.pop_pending() {
             match request {
                 WriterRequest::Append { mut entries, reserved, epoch, flushed } => {
                     assert!(batch.epoch <= epoch, "an append of epoch {epoch} is queued after epoch {}", batch.epoch);
@@ -315,15 +319,15 @@ impl Writer {
             drop(reserved);
             flushed.io_completed(self.outcome());
         }
-        self.seal_timer.since = clock::now();
+        self.seal_timer.last_batch_at = clock::now();
         self.schedule_tick();
     }
 
     async fn tick(&mut self) {
-        if self.seal_timer.since.elapsed() < SEAL_AFTER_IDLE && !buggify!("early_seal") {
+        if self.seal_timer.last_batch_at.elapsed() < SEAL_AFTER_IDLE && !buggify!("early_seal") {
             self.schedule_tick();
         } else if self.log().needs_seal() {
-            self.write(seedlog_log::Writer::seal).await;
+            self.run_step(seedlog_log::Writer::seal).await;
         }
     }
 
@@ -333,19 +337,19 @@ impl Writer {
             return;
         }
         self.seal_timer.is_scheduled = true;
-        let queue = self.queue.clone();
-        let at = self.seal_timer.since + SEAL_AFTER_IDLE;
+        let tick_sender = self.tick_sender.clone();
+        let at = self.seal_timer.last_batch_at + SEAL_AFTER_IDLE;
         drop(spawn(async move {
             clock::sleep_until(at).await;
-            if let Some(queue) = queue.upgrade() {
+            if let Some(sender) = tick_sender.upgrade() {
                 // The writer may have ended.
-                let _ = queue.send(WriterRequest::Tick);
+                let _ = sender.send(WriterRequest::Tick);
             }
         }));
     }
 
     /// Queues the purged files for removal. `purged` is `None` if the writer has failed.
-    fn remove(&self, purged: Option<PurgedFiles>) {
+    fn queue_removal(&self, purged: Option<PurgedFiles>) {
         if let Some(purged) = purged {
             self.removal.add(purged, self.reader.first_index());
         }
@@ -356,7 +360,7 @@ impl Writer {
     }
 
     /// Runs one blocking step on the log. A failure is final.
-    async fn write<F, R>(&mut self, step: F) -> Option<R>
+    async fn run_step<F, R>(&mut self, step: F) -> Option<R>
     where
         F: FnOnce(&mut seedlog_log::Writer) -> Result<R, WriteError> + Send + 'static,
         R: Send + 'static,
@@ -395,8 +399,8 @@ impl Writer {
         let _ = done.send(self.outcome());
     }
 
-    /// Responds to a request after a failure. Returns the sender of a shutdown request, which ends the writer.
-    fn refuse(&self, request: WriterRequest) -> Option<oneshot::Sender<()>> {
+    /// Responds to a request after a failure.
+    fn refuse(&self, request: WriterRequest) {
         match request {
             WriterRequest::Append { flushed, .. } => flushed.io_completed(self.outcome()),
             WriterRequest::Vote { done, .. }
@@ -406,17 +410,17 @@ impl Writer {
             }
             // The receiver may be gone.
             WriterRequest::Adopt { done, .. } => drop(done.send(self.outcome().map(|()| false))),
-            WriterRequest::Shutdown { done } => return Some(done),
+            WriterRequest::Shutdown { done } => drop(done),
             WriterRequest::Committed { .. }
             | WriterRequest::Truncate { .. }
             | WriterRequest::Purge { .. }
             | WriterRequest::Tick => {}
         }
-        None
     }
 }
 
-/// How many of `entries` still fit into a batch of `bytes`. An empty batch accepts at least one.
+/// How many of `entries` still fit into a batch of `bytes`, to which it adds their size. An empty batch accepts at
+/// least one. An entry that begins a segment also begins a batch.
 fn count_fitting(entries: &[Entry], bytes: &mut usize) -> usize {
     for (at, entry) in entries.iter().enumerate() {
         if *bytes > 0 && (*bytes + entry.payload.len() > BATCH_BYTES_MAX.get() || entry.begins_segment()) {

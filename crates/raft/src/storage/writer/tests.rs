@@ -9,6 +9,7 @@ use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
 use seedlog_state::entry::{EntryId, EntryKind};
 use std::path::Path;
+use tokio::sync::oneshot;
 
 const DIR: &str = "/raft/0";
 
