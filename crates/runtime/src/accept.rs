@@ -1,7 +1,7 @@
 //! Accepts TCP connections, but leaves file descriptors for the log: the node stops if the log cannot open its next
 //! segment. Like the operating system's limit, the counts apply to the whole process.
 //!
-//! If too many connections are open, a new one replaces an unauthenticated one, which `memory/account.rs` chooses.
+//! If too many connections are open, a new one replaces an unauthenticated one, which `memory/accounts.rs` chooses.
 //! Clients cannot fill the limit, because `memory/admission.rs` refuses them earlier. So no client can lock out health
 //! checks or other nodes by holding connections.
 

@@ -6,6 +6,7 @@
 //! administrators.
 
 use super::Budget;
+use crate::disk::open_files_max;
 use crate::{Mutex, ResourceOwner};
 use seedlog_shares::{Allocation, BudgetUsage, share};
 use std::collections::BTreeMap;
@@ -16,6 +17,14 @@ const ADMINISTRATOR_CONNECTIONS_MAX: usize = 8;
 /// The allowance for each node of the largest possible cluster. It includes connections that a node has lost without
 /// closing them.
 const CONNECTIONS_PER_NODE_MAX: usize = 8;
+/// Connections leave a quarter of the file descriptors free, plus this number.
+const RESERVED_DESCRIPTORS: usize = 24;
+
+/// How many connections the process's limit on open files allows.
+pub(crate) fn connections_max() -> usize {
+    let files_max = open_files_max().ok().and_then(|max| usize::try_from(max).ok()).unwrap_or(usize::MAX);
+    (files_max - files_max / 4).saturating_sub(RESERVED_DESCRIPTORS).max(8)
+}
 
 /// The owner of a new connection has used up its share.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,8 +1,8 @@
 //! [`MemoryExcess`]: how far the measured memory of the process is above the safe share of its budget.
 //!
 //! A process uses more memory than its charges show: they are rough estimates, closed connections free their memory
-//! late, and the allocator keeps small freed blocks. `account.rs` therefore lowers the limit for charges while there is
-//! an excess. The safe share is 5/8 of the budget, and memory above 13/16 of it is *critical*.
+//! late, and the allocator keeps small freed blocks. `accounts.rs` therefore lowers the limit for charges while there
+//! is an excess. The safe share is 5/8 of the budget, and memory above 13/16 of it is *critical*.
 
 use super::Budget;
 use std::sync::Mutex;

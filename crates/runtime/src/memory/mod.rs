@@ -11,6 +11,7 @@
 //! The budget applies to the process, as the memory does. The simulation has no sockets, so it counts nothing.
 
 mod account;
+mod accounts;
 mod admission;
 mod allocator;
 mod budget;
@@ -29,9 +30,10 @@ pub mod socket;
 #[cfg(not(madsim))]
 mod transport;
 
+pub use account::{Account, CallerRank, Charge};
+pub use accounts::{Accounts, accounts};
 #[cfg(not(madsim))]
-pub(crate) use account::connections_max;
-pub use account::{Account, Accounts, CallerRank, Charge, accounts};
+pub(crate) use admission::connections_max;
 pub use admission::{ConnectionShares, TooManyConnections};
 pub use allocator::limit_allocator;
 pub use budget::{Budget, available, container_limit};

@@ -22,9 +22,9 @@ pub struct RequestBody {
     body: tonic::body::Body,
     transport: TransportMemory,
     /// Whether the HTTP library may hold bytes of this body that the handler has not read.
-    is_behind: bool,
+    may_have_unread_bytes: bool,
     /// `None` for HTTP/JSON, whose handler makes the reservation.
-    grpc: Option<MessageGate>,
+    gate: Option<MessageGate>,
 }
 
 /// The reservation of a call's first large message. The call keeps it until its response begins.
@@ -35,7 +35,7 @@ struct MessageGate {
     owner: ResourceOwner,
     framing: MessageFraming,
     /// Bytes that have arrived and are not passed on yet.
-    rest: Bytes,
+    arrived: Bytes,
     /// Waits for the reservation. It is a separate task, so that a handler that stops polling does not block the queue.
     reservation_task: Option<Task<Result<Reservation, NoMemory>>>,
     /// The reservation of the current message, released when the handler asks for the next one.
@@ -43,9 +43,9 @@ struct MessageGate {
     first_reservation: Weak<FirstReservation>,
     /// tonic keeps a buffer as large as the largest message.
     buffer_charge: Charge,
-    refuse: fn(NoMemory) -> Status,
+    no_memory_status: fn(NoMemory) -> Status,
     /// The call has one message. tonic would ignore further ones, so they are an error.
-    is_single: bool,
+    has_single_message: bool,
     /// The last byte of the only message waits for the end of the body. Otherwise tonic would hold the decoded message,
     /// which nothing counts, for as long as the client withholds the end.
     last_byte: Option<u8>,
@@ -53,30 +53,30 @@ struct MessageGate {
 
 impl RequestBody {
     pub fn new(body: tonic::body::Body, transport: TransportMemory) -> RequestBody {
-        transport.record_body_read(None, false, true);
-        RequestBody { body, transport, is_behind: true, grpc: None }
+        transport.record_body_start();
+        RequestBody { body, transport, may_have_unread_bytes: true, gate: None }
     }
 
     /// Treats the body as a stream of gRPC messages. If one gets no reservation, the body ends with the status that
-    /// `refuse` returns.
+    /// `no_memory_status` returns.
     pub(crate) fn with_grpc_messages(
         mut self,
         account: &Account,
         owner: ResourceOwner,
         first_reservation: &Arc<FirstReservation>,
-        refuse: fn(NoMemory) -> Status,
-        is_single: bool,
+        no_memory_status: fn(NoMemory) -> Status,
+        has_single_message: bool,
     ) -> RequestBody {
-        self.grpc = Some(MessageGate {
+        self.gate = Some(MessageGate {
             owner,
             framing: MessageFraming::default(),
-            rest: Bytes::new(),
+            arrived: Bytes::new(),
             reservation_task: None,
             reservation: None,
             first_reservation: Arc::downgrade(first_reservation),
             buffer_charge: account.charge(0),
-            refuse,
-            is_single,
+            no_memory_status,
+            has_single_message,
             last_byte: None,
         });
         self
@@ -85,7 +85,8 @@ impl RequestBody {
 
 impl Drop for RequestBody {
     fn drop(&mut self) {
-        self.transport.record_body_read(None, self.is_behind, false);
+        // The library discards the unread bytes.
+        self.transport.record_body_poll(None, self.may_have_unread_bytes);
     }
 }
 
@@ -94,27 +95,28 @@ impl Body for RequestBody {
     type Error = Status;
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let RequestBody { body, transport, is_behind, grpc } = self.get_mut();
-        if grpc.as_ref().is_some_and(MessageGate::is_complete) {
+        let RequestBody { body, transport, may_have_unread_bytes, gate } = self.get_mut();
+        if gate.as_ref().is_some_and(MessageGate::is_complete) {
             return Poll::Ready(None);
         }
 
         loop {
-            if let Some(messages) = grpc
-                && let Some(part) = ready!(messages.poll_part(context))?
+            if let Some(gate) = gate
+                && let Some(part) = ready!(gate.poll_part(context))?
             {
                 return Poll::Ready(Some(Ok(Frame::data(part))));
             }
 
             let frame = Pin::new(&mut *body).poll_frame(context);
             let data = if let Poll::Ready(Some(Ok(frame))) = &frame { frame.data_ref() } else { None };
-            transport.record_body_read(data.map(Bytes::len), *is_behind, data.is_some());
-            *is_behind = data.is_some();
+            transport.record_body_poll(data.map(Bytes::len), *may_have_unread_bytes);
+            *may_have_unread_bytes = data.is_some();
 
-            match (&mut *grpc, data) {
-                (Some(messages), Some(data)) => messages.rest = data.clone(),
-                (Some(messages), None) if matches!(frame, Poll::Ready(None | Some(Ok(_)))) => {
-                    let Some(last_byte) = messages.end() else { return frame };
+            match (&mut *gate, data) {
+                (Some(gate), Some(data)) => gate.arrived = data.clone(),
+                // The body has ended, with or without trailers.
+                (Some(gate), None) if matches!(frame, Poll::Ready(None | Some(Ok(_)))) => {
+                    let Some(last_byte) = gate.end() else { return frame };
                     return Poll::Ready(Some(Ok(Frame::data(last_byte))));
                 }
                 _ => return frame,
@@ -123,61 +125,52 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.grpc.is_none() && self.body.is_end_stream()
+        self.gate.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        if self.grpc.is_none() { self.body.size_hint() } else { SizeHint::new() }
+        if self.gate.is_none() { self.body.size_hint() } else { SizeHint::new() }
     }
 }
 
 impl MessageGate {
     /// Whether the decoder has the whole message of a call that allows only one.
     fn is_complete(&self) -> bool {
-        self.is_single && self.framing.has_passed_first_message && self.last_byte.is_none()
+        self.has_single_message && self.framing.has_passed_first_message && self.last_byte.is_none()
     }
 
     /// The next bytes for the decoder. `None` if more must arrive first.
     fn poll_part(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
-        if self.last_byte.is_some() {
-            if !self.rest.is_empty() {
-                return Poll::Ready(Err(Status::invalid_argument(
-                    "the call has a second message, and allows only one",
-                )));
-            }
-        } else if !self.framing.is_in_large_message() {
-            self.reservation = None;
-        } else if self.reservation.is_none() {
-            let reservation = Arc::new(ready!(self.poll_reserve(context))?);
-            if let Some(first_reservation) = self.first_reservation.upgrade() {
-                first_reservation.get_or_init(|| reservation.clone());
-            }
-            self.reservation = Some(reservation);
+        if self.last_byte.is_none() {
+            ready!(self.poll_update_reservation(context))?;
+        } else if !self.arrived.is_empty() {
+            return Poll::Ready(Err(Status::invalid_argument("the call has a second message, and allows only one")));
         }
 
-        if self.rest.is_empty() {
+        if self.arrived.is_empty() {
             // Even an empty slice would keep the buffer of the whole frame alive.
-            self.rest = Bytes::new();
+            self.arrived = Bytes::new();
             return Poll::Ready(Ok(None));
         }
 
-        let length = self.framing.advance(&self.rest);
-        let mut part = self.rest.split_to(length);
-        if self.is_single && self.framing.has_passed_first_message {
+        let length = self.framing.advance(&self.arrived);
+        let mut part = self.arrived.split_to(length);
+        if self.has_single_message && self.framing.has_passed_first_message {
             self.last_byte = Some(part[length - 1]);
             part.truncate(length - 1);
         }
 
-        let mut buffered = 2 * part.len();
+        let mut buffered_bytes = 2 * part.len();
         if let Some(reservation) = &self.reservation
             && !self.framing.is_in_large_message()
         {
-            if !self.is_single {
+            // This part completes a large message. If it is the only one, the request is complete only at `end`.
+            if !self.has_single_message {
                 reservation.mark_request_received();
             }
-            buffered = self.framing.length();
+            buffered_bytes = self.framing.length();
         }
-        self.buffer_charge.set(self.buffer_charge.bytes().max(buffered));
+        self.buffer_charge.set(self.buffer_charge.bytes().max(buffered_bytes));
         Poll::Ready(Ok(Some(part)))
     }
 
@@ -188,6 +181,20 @@ impl MessageGate {
             reservation.mark_request_received();
         }
         Some(Bytes::from(vec![last]))
+    }
+
+    /// Takes a reservation at the start of a large message, and releases it after the end.
+    fn poll_update_reservation(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        if !self.framing.is_in_large_message() {
+            self.reservation = None;
+        } else if self.reservation.is_none() {
+            let reservation = Arc::new(ready!(self.poll_reserve(context))?);
+            if let Some(first_reservation) = self.first_reservation.upgrade() {
+                first_reservation.get_or_init(|| reservation.clone());
+            }
+            self.reservation = Some(reservation);
+        }
+        Poll::Ready(Ok(()))
     }
 
     fn poll_reserve(&mut self, context: &mut Context<'_>) -> Poll<Result<Reservation, Status>> {
@@ -211,7 +218,7 @@ impl MessageGate {
 
         let reserved = ready!(Pin::new(reservation_task).poll(context));
         self.reservation_task = None;
-        Poll::Ready(reserved.map_err(self.refuse))
+        Poll::Ready(reserved.map_err(self.no_memory_status))
     }
 }
 

@@ -107,12 +107,20 @@ impl TransportMemory {
         });
     }
 
-    /// Records that a call has read a frame of this length, if any. A call is *behind* while it may have unread bytes.
-    pub(super) fn record_body_read(&self, frame: Option<usize>, was_behind: bool, is_behind: bool) {
+    /// Records that a call has begun, whose body may have unread bytes.
+    pub(super) fn record_body_start(&self) {
+        self.update_estimate(|queued| queued.calls_with_unread_bytes += 1);
+    }
+
+    /// Records that a call has polled its body, and has read a frame of `frame_bytes`. Unless it has read one, the call
+    /// has no unread bytes afterwards.
+    pub(super) fn record_body_poll(&self, frame_bytes: Option<usize>, had_unread_bytes: bool) {
         self.update_estimate(|queued| {
-            queued.calls_with_unread_bytes =
-                queued.calls_with_unread_bytes + usize::from(is_behind) - usize::from(was_behind);
-            if let Some(bytes) = frame {
+            if had_unread_bytes {
+                queued.calls_with_unread_bytes -= 1;
+            }
+            if let Some(bytes) = frame_bytes {
+                queued.calls_with_unread_bytes += 1;
                 queued.unread_bytes = queued.unread_bytes.saturating_sub(QUEUED_FRAME_OVERHEAD_BYTES + bytes);
                 queued.unread_frames = queued.unread_frames.saturating_sub(1);
             }
@@ -196,14 +204,16 @@ mod tests {
 
     #[tokio::test]
     async fn the_longest_queue_of_frames_counts_until_the_connection_ends() {
-        let accounts = &*Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 30)));
+        let accounts = &*Box::leak(Box::new(crate::memory::Accounts::new(1 << 30)));
         let transport = TransportMemory::new(&accounts.open());
         transport.record_received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         for _ in 0..3 {
             transport.record_received(&[0, 0, 1, DATA, 0, 0, 0, 0, 1, 0].repeat(1024));
+            transport.record_body_start();
             for _ in 0..1024 {
-                transport.record_body_read(Some(1), false, false);
+                transport.record_body_poll(Some(1), true);
             }
+            transport.record_body_poll(None, true);
             transport.record_flush();
             assert_eq!(accounts.bytes(), 1024 * KEPT_FRAME_BYTES);
         }
@@ -211,7 +221,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_call_counts_from_the_arrival_of_its_headers() {
-        let account = Box::leak(Box::new(crate::memory::account::Accounts::new(1 << 20))).open();
+        let account = Box::leak(Box::new(crate::memory::Accounts::new(1 << 20))).open();
         let transport = TransportMemory::new(&account);
         let heads = |count| transport.record_received(&[0, 0, 1, HEADERS, 4, 0, 0, 0, 1, 0x83].repeat(count));
         transport.record_received(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");

@@ -59,11 +59,11 @@ pub struct Listener {
 pub struct Services {
     routes: Routes,
     names: BTreeSet<&'static str>,
-    refusal: Option<UnknownServiceStatus>,
+    unknown_service_status: Option<UnknownServiceStatus>,
     authenticator: Option<Authenticator>,
     guard: Option<Guard>,
     kafka: Option<KafkaHandler>,
-    no_memory: Option<fn(NoMemory) -> Status>,
+    no_memory_status: Option<fn(NoMemory) -> Status>,
     on_undecodable: Option<OnUndecodable>,
     has_one_request: Option<fn(&str) -> bool>,
 }
@@ -82,7 +82,7 @@ impl Services {
     /// Calls of other services get the response of `refusal`. Without it they get UNIMPLEMENTED.
     #[must_use]
     pub fn refuse_others(self, refusal: UnknownServiceStatus) -> Services {
-        Services { refusal: Some(refusal), ..self }
+        Services { unknown_service_status: Some(refusal), ..self }
     }
 
     /// Without `kafka`, the listener closes the connections of Kafka clients.
@@ -106,7 +106,7 @@ impl Services {
     /// A request for which there is no memory gets the status of `refuse`. Without it, the status is UNAVAILABLE.
     #[must_use]
     pub fn on_no_memory(self, refuse: fn(NoMemory) -> Status) -> Services {
-        Services { no_memory: Some(refuse), ..self }
+        Services { no_memory_status: Some(refuse), ..self }
     }
 
     /// `has_one_request` tells by its path whether a method takes one message. The server decodes this message only at
@@ -139,18 +139,18 @@ impl Services {
         Services { routes: self.routes.add_service(service), ..self }
     }
 
-    /// Asks the guard. Without a guard, every caller is a client.
-    fn admit(&self, path: &str, caller: &Caller) -> Result<CallerRank, Status> {
+    /// Asks the guard, and refuses an unknown service. Without a guard, every caller is a client.
+    fn check_call(&self, path: &str, caller: &Caller) -> Result<CallerRank, Status> {
         let rank = match &self.guard {
             Some(guard) => caller.check_port_admits(guard(path, caller)?)?,
             None => CallerRank::Client,
         };
 
         let name = path.split('/').nth(1).unwrap_or_default();
-        if let Some(refusal) = &self.refusal
+        if let Some(unknown_service_status) = &self.unknown_service_status
             && !self.names.contains(name)
         {
-            return Err(refusal());
+            return Err(unknown_service_status());
         }
         Ok(rank)
     }
@@ -176,10 +176,10 @@ impl Service<Request<Body>> for CallDispatcher {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let (caller, transport) = request.extensions_mut().remove::<(Caller, TransportMemory)>().unwrap_or_default();
-        let caller = Caller { received_at: Some(crate::clock::now()), ..caller };
+        let caller = Caller { received_at: Some(clock::now()), ..caller };
         let account = caller.account.clone();
         transport.record_call_start();
-        let call = account.charge(call_bytes(&request));
+        let call_charge = account.charge(call_bytes(&request));
         if account.is_closed() {
             return ready(Ok(closing_response())).boxed();
         }
@@ -187,13 +187,13 @@ impl Service<Request<Body>> for CallDispatcher {
         let header = request.headers().get(AUTHORIZATION).filter(|_| is_grpc(&request));
         let authenticator = header.and_then(|_| self.services.borrow().authenticator.clone());
         let (Some(header), Some(authenticate)) = (header, authenticator) else {
-            return self.dispatch(request, caller, transport, call);
+            return self.dispatch(request, caller, transport, call_charge);
         };
         let login = authenticate(header.as_bytes(), caller);
         let dispatcher = self.clone();
         async move {
             match account.while_open(login).await {
-                Some(Ok(caller)) => dispatcher.dispatch(request, caller, transport, call).await,
+                Some(Ok(caller)) => dispatcher.dispatch(request, caller, transport, call_charge).await,
                 Some(Err(status)) => Ok(error_response(status, &account)),
                 None => Ok(closing_response()),
             }
@@ -203,60 +203,67 @@ impl Service<Request<Body>> for CallDispatcher {
 }
 
 impl CallDispatcher {
-    /// Asks the guard, and passes the request to its service. `call` is the memory of the call.
+    /// Asks the guard, and passes the request to its service.
     fn dispatch(
         &self,
         mut request: Request<Body>,
         caller: Caller,
         transport: TransportMemory,
-        call: Charge,
+        call_charge: Charge,
     ) -> ResponseFuture {
         let account = caller.account.clone();
         let is_grpc = is_grpc(&request);
         let services = self.services.borrow();
         let http = if is_grpc { None } else { self.http.as_ref() };
-        let admitted = if http.is_some() {
+        // The HTTP handler checks its callers itself.
+        let checked = if http.is_some() {
             Ok(CallerRank::Unauthenticated)
         } else {
-            services.admit(request.uri().path(), &caller)
+            services.check_call(request.uri().path(), &caller)
         };
-        let rank = match admitted {
-            // A connection from a node loses its exemption from the memory limits once it makes any other kind of call.
-            Ok(CallerRank::Unauthenticated) if account.rank() == CallerRank::Node => CallerRank::Client,
+        let rank = match checked {
             Ok(rank) => rank,
             Err(status) => return ready(Ok(error_response(status, &account))).boxed(),
         };
-        if rank == CallerRank::Node {
-            account.admit_node();
-        } else {
-            // The guard has admitted a client's connection.
-            account.promote(rank);
-        }
+        update_connection_rank(&account, rank);
+
         let owner = caller.owner();
         let caller = Caller { host: request.uri().host().map(Arc::from), ..caller };
         request.extensions_mut().insert(caller);
 
-        let reservation = Arc::default();
+        let first_reservation = Arc::default();
         let counted = |body| memory::RequestBody::new(body, transport.clone());
         let handler = match http {
             Some(http) => http(request.map(counted).map(Body::new)).map(Ok).boxed(),
+            // The calls of other nodes are exempt from the memory limits.
             None if rank == CallerRank::Node => return services.routes.clone().call(request).boxed(),
             None => {
-                let refuse = services.no_memory.unwrap_or(|error| Status::unavailable(error.to_string()));
+                let refuse = services.no_memory_status.unwrap_or(|error| Status::unavailable(error.to_string()));
                 let is_single = services.has_one_request.is_some_and(|has_one| has_one(request.uri().path()));
-                let messages =
-                    |body| counted(body).with_grpc_messages(&account, owner, &reservation, refuse, is_single);
-                services.routes.clone().call(request.map(messages).map(Body::new)).boxed()
+                let gated =
+                    |body| counted(body).with_grpc_messages(&account, owner, &first_reservation, refuse, is_single);
+                services.routes.clone().call(request.map(gated).map(Body::new)).boxed()
             }
         };
 
         async move {
             let Some(Ok(mut response)) = account.while_open(handler).await else { return Ok(closing_response()) };
-            drop(reservation);
+            drop(first_reservation);
             charge_headers(response.headers_mut(), &account);
-            Ok(response.map(|body| Body::new(ResponseBody::new(body, call, is_grpc))))
+            Ok(response.map(|body| Body::new(ResponseBody::new(body, call_charge, is_grpc))))
         }
         .boxed()
+    }
+}
+
+/// Raises the rank of a connection to that of a call that it has made.
+fn update_connection_rank(account: &Account, call_rank: CallerRank) {
+    match call_rank {
+        CallerRank::Node => account.admit_node(),
+        // A connection from a node loses its exemption from the memory limits once it makes any other kind of call.
+        CallerRank::Unauthenticated if account.rank() == CallerRank::Node => account.promote(CallerRank::Client),
+        // If the caller is a client, the guard has admitted its connection.
+        CallerRank::Unauthenticated | CallerRank::Client => account.promote(call_rank),
     }
 }
 
