@@ -8,6 +8,8 @@ mod caller;
 mod channel;
 #[cfg(not(madsim))]
 mod coalescing_socket;
+#[cfg(madsim)]
+mod connection_simulated;
 mod login;
 #[cfg(not(madsim))]
 mod multiplexer;

@@ -1,8 +1,8 @@
 //! Faults of calls that the simulated network does not provide: a call is served late or twice, a message is delayed or
 //! corrupted, a connection breaks, or a machine crashes around one of its responses.
 //!
-//! The simulation configures the faults with the first half of this file. `rpc/serve_simulated.rs` applies them with
-//! the second half.
+//! The simulation configures the faults with the first half of this file. `rpc/connection_simulated.rs` applies them
+//! with the second half.
 
 use super::blocking::{CrashTiming, park_if_halted};
 use super::sleep::sleep_world;
@@ -42,13 +42,18 @@ pub struct CallFaults {
     flipper: Option<BitFlipper>,
     link_delays: HashMap<(IpAddr, IpAddr), Duration>,
     transfer_times: HashMap<IpAddr, TransferTime>,
-    /// By number: the client, the server, and the signal that ends the connection.
-    open: BTreeMap<u64, (IpAddr, IpAddr, Arc<Notify>)>,
-    opened: u64,
+    open_connections: BTreeMap<u64, OpenConnection>,
+    last_connection_id: u64,
     node_message_bytes_max: Option<usize>,
-    oversized: Option<usize>,
+    first_oversized_bytes: Option<usize>,
     crashes: HashMap<NodeId, PlannedCrash>,
     fired: BTreeMap<&'static str, u64>,
+}
+
+struct OpenConnection {
+    client: IpAddr,
+    server: IpAddr,
+    broken: Arc<Notify>,
 }
 
 struct PlannedCrash {
@@ -69,15 +74,19 @@ pub fn set_late_calls(probability: f64) {
 /// only the first message arrives again.
 pub fn set_doubled_calls(probability: f64, copier: impl Fn(&dyn Any) -> Option<AnyMessage> + 'static) {
     assert!((0.0..=1.0).contains(&probability), "{probability} is no probability");
-    let copier: MessageCopier = Rc::new(copier);
-    with_world(|world| (world.calls.duplicate_probability, world.calls.copier) = (probability, Some(copier)));
+    with_world(|world| {
+        world.calls.duplicate_probability = probability;
+        world.calls.copier = Some(Rc::new(copier));
+    });
 }
 
 /// Sets the chance that a message arrives with a flipped bit, if `flipper` can flip one.
 pub fn set_flipped_bits(probability: f64, flipper: impl Fn(&mut dyn Any, u64) -> bool + 'static) {
     assert!((0.0..=1.0).contains(&probability), "{probability} is no probability");
-    let flipper: BitFlipper = Rc::new(flipper);
-    with_world(|world| (world.calls.bit_flip_probability, world.calls.flipper) = (probability, Some(flipper)));
+    with_world(|world| {
+        world.calls.bit_flip_probability = probability;
+        world.calls.flipper = Some(Rc::new(flipper));
+    });
 }
 
 /// Delays each message of a call from one address to the other by `delay`. Zero removes the delay.
@@ -104,14 +113,14 @@ pub fn break_connections(one: IpAddr, other: Option<IpAddr>) -> usize {
         None => client == one || server == one,
         Some(other) => (client, server) == (one, other) || (server, client) == (one, other),
     };
-    let broken: Vec<Arc<Notify>> = with_world(|world| {
-        let open = world.calls.open.values().filter(|(client, server, _)| is_affected(*client, *server));
-        open.map(|(_, _, broken)| broken.clone()).collect()
+    let signals: Vec<Arc<Notify>> = with_world(|world| {
+        let open = world.calls.open_connections.values();
+        open.filter(|it| is_affected(it.client, it.server)).map(|it| it.broken.clone()).collect()
     });
-    for broken in broken.iter() {
+    for broken in &signals {
         broken.notify_one();
     }
-    broken.len()
+    signals.len()
 }
 
 /// Crashes the node before or after its response to one of these methods, after `skip` such responses. Only successful
@@ -143,11 +152,11 @@ pub fn node_message_bytes_max() -> usize {
 
 /// The size of the first message that was refused because it was too large.
 pub fn oversized() -> Option<usize> {
-    with_world(|world| world.calls.oversized)
+    with_world(|world| world.calls.first_oversized_bytes)
 }
 
 pub fn note_oversized(bytes: usize) {
-    with_world(|world| _ = world.calls.oversized.get_or_insert(bytes));
+    with_world(|world| _ = world.calls.first_oversized_bytes.get_or_insert(bytes));
 }
 
 /// How many calls were served without their client (`call_served_late`) or a second time (`call_doubled`), and how many
@@ -165,11 +174,12 @@ pub struct BreakableConnection {
 impl BreakableConnection {
     pub fn new(client: SocketAddr, server: SocketAddr) -> BreakableConnection {
         let broken = Arc::new(Notify::new());
+        let connection = OpenConnection { client: client.ip(), server: server.ip(), broken: broken.clone() };
         let connection_id = with_world(|world| {
             let calls = &mut world.calls;
-            calls.opened += 1;
-            calls.open.insert(calls.opened, (client.ip(), server.ip(), broken.clone()));
-            calls.opened
+            calls.last_connection_id += 1;
+            calls.open_connections.insert(calls.last_connection_id, connection);
+            calls.last_connection_id
         });
         BreakableConnection { connection_id, broken }
     }
@@ -182,7 +192,7 @@ impl BreakableConnection {
 impl Drop for BreakableConnection {
     fn drop(&mut self) {
         // The world may end before its last task.
-        try_with_world(|world| world.calls.open.remove(&self.connection_id));
+        try_with_world(|world| world.calls.open_connections.remove(&self.connection_id));
     }
 }
 
