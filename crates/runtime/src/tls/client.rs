@@ -2,27 +2,16 @@
 //! other. The files are read again for each connection, so certificates can be renewed without a restart.
 
 use super::expiry;
-use super::explain::{client_error_message, own_fault};
+use super::explain::{describe_certificate_error, own_fault};
 use super::files::{self, BadTlsFile, FileContents, TlsFiles, provider};
 use crate::{Mutex, clock};
-use rustls::pki_types::ServerName;
+use rustls::pki_types::CertificateDer;
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig};
-use std::future::poll_fn;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use std::{fmt, io};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tonic::codegen::http::Uri;
-
-/// How long a new connection waits for the server's verdict on the client's certificate.
-const VERDICT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a new connection waits for the files, whose disk may hang.
 const RELOAD_TIMEOUT: Duration = Duration::from_millis(250);
@@ -46,10 +35,11 @@ pub type Accepts = Arc<dyn Fn(&[u8]) -> Result<(), String> + Send + Sync>;
 pub struct ClientTls {
     files: ClientFiles,
     server_kind: ServerKind,
+    /// Only a node has this further test of its servers.
     accepts: Option<Accepts>,
     current: Mutex<LoadedClientConfig>,
-    /// One thread at a time reads the files. The value says why the last read was rejected.
-    reload_lock: Arc<tokio::sync::Mutex<Option<String>>>,
+    /// Why the files were rejected when they were last read. Only the holder of this lock reads them.
+    last_rejection: Arc<tokio::sync::Mutex<Option<String>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,7 +78,7 @@ impl ClientTls {
         let contents = files.read()?;
         let config = files.config(&contents, server_kind)?;
         let current = Mutex::new(LoadedClientConfig { contents, config });
-        Ok(ClientTls { files, server_kind, accepts: None, current, reload_lock: Arc::default() })
+        Ok(ClientTls { files, server_kind, accepts: None, current, last_rejection: Arc::default() })
     }
 
     /// Only connects to servers that `accepts` accepts.
@@ -101,7 +91,8 @@ impl ClientTls {
 
     /// Reports when the certificate expires, if it is that of a node. The node's process may also have other clients.
     fn record_peer_expiry(&self, contents: &FileContents) {
-        if let Some(own) = self.files.own.as_ref().filter(|_| self.accepts.is_some())
+        if self.accepts.is_some()
+            && let Some(own) = &self.files.own
             && let Ok(chain) = files::parse_certificates(&own.cert, &contents[CERT])
         {
             expiry::record_expiry("peer", &chain);
@@ -127,9 +118,8 @@ impl ClientTls {
         tls
     }
 
-    fn check_server_certificate(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
+    pub(super) fn check_server_certificate(&self, chain: &[CertificateDer<'_>]) -> io::Result<()> {
         let Some(accepts) = &self.accepts else { return Ok(()) };
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let accepted = match chain.first() {
             Some(leaf) => accepts(leaf),
             None => Err("the server has no certificate".to_owned()),
@@ -137,14 +127,14 @@ impl ClientTls {
         accepted.map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why))
     }
 
-    async fn refresh_config(self: &Arc<Self>) -> Arc<ClientConfig> {
+    pub(super) async fn refresh_config(self: &Arc<Self>) -> Arc<ClientConfig> {
         _ = clock::timeout(RELOAD_TIMEOUT, self.clone().reload_or_warn()).await;
         self.current.lock().config.clone()
     }
 
     /// Warns only when the reason for rejecting the files changes.
     async fn reload_or_warn(self: Arc<Self>) {
-        let mut last_rejection = self.reload_lock.clone().lock_owned().await;
+        let mut last_rejection = self.last_rejection.clone().lock_owned().await;
         crate::blocking(move || {
             let rejection = self.reload().err().map(|error| error.to_string());
             if let Some(why) = &rejection
@@ -172,7 +162,7 @@ impl ClientTls {
 
     /// The error that the client finds in its own certificate. A server that refuses an expired certificate does not
     /// say when it expired.
-    fn own_fault(&self) -> Option<CertificateError> {
+    pub(super) fn fault_in_own_certificate(&self) -> Option<CertificateError> {
         self.fault_in(&self.current.lock().contents)
     }
 
@@ -183,9 +173,7 @@ impl ClientTls {
         let Some(accepts) = &self.accepts else { return Ok(()) };
 
         let why_refused = |contents: &FileContents| match self.fault_in(contents) {
-            Some(fault) => {
-                Some(format!("the certificate {}", super::explain::describe_certificate_error(&fault, "clients")))
-            }
+            Some(fault) => Some(format!("the certificate {}", describe_certificate_error(&fault, "clients"))),
             None => {
                 let chain = files::parse_certificates(&own.cert, &contents[CERT]).ok()?;
                 accepts(&chain[0]).err()
@@ -193,6 +181,7 @@ impl ClientTls {
         };
 
         match (why_refused(old), why_refused(new)) {
+            // The certificate is the same, so the new CA file is at fault.
             (None, Some(_)) if old[CERT] == new[CERT] => Err(files::missing_ca_error(&self.files.ca, own)),
             (None, Some(why)) => Err(BadTlsFile::Unusable { path: own.cert.clone(), why }),
             _ => Ok(()),
@@ -254,101 +243,5 @@ impl ClientFiles {
             config.alpn_protocols = vec![b"h2".to_vec()];
         }
         Ok(Arc::new(config))
-    }
-}
-
-/// `origin` is the host for which the server must have a certificate. `uri` may be an address of this host.
-pub async fn connect(tls: &Arc<ClientTls>, uri: &Uri, origin: &Uri) -> io::Result<ClientTlsStream> {
-    let host = &origin.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    let name = ServerName::try_from(host.clone()).map_err(io::Error::other)?;
-    let socket = crate::dial::dial(uri).await?;
-
-    let explain =
-        |error: io::Error| io::Error::new(error.kind(), client_error_message(&error, host, || tls.own_fault()));
-    let connector = TlsConnector::from(tls.refresh_config().await);
-    let stream = connector.connect(name, socket).await.map_err(explain)?;
-    tls.check_server_certificate(&stream)?;
-
-    let mut connection = ClientTlsStream { stream, host: host.clone(), first: None };
-    // If the server takes longer, the connection is used anyway.
-    if let Ok(verdict) = clock::timeout(VERDICT_TIMEOUT, connection.wait_for_verdict()).await {
-        verdict.map_err(explain)?;
-    }
-    Ok(connection)
-}
-
-/// A connection that turns TLS errors into readable messages.
-pub struct ClientTlsStream {
-    stream: TlsStream<TcpStream>,
-    host: String,
-    /// A byte that [`ClientTlsStream::wait_for_verdict`] has read.
-    first: Option<u8>,
-}
-
-impl ClientTlsStream {
-    /// Waits until the server has accepted or refused the client's certificate. With TLS 1.3, the client's handshake
-    /// ends before that. A server that accepts the client sends tickets for later handshakes, or begins to speak.
-    async fn wait_for_verdict(&mut self) -> io::Result<()> {
-        if self.stream.get_ref().1.protocol_version() == Some(TLS12.version) {
-            return Ok(());
-        }
-        let mut first = [0];
-        poll_fn(|context| {
-            let mut buffer = ReadBuf::new(&mut first);
-            match Pin::new(&mut self.stream).poll_read(context, &mut buffer) {
-                Poll::Pending if self.stream.get_ref().1.tls13_tickets_received() > 0 => Poll::Ready(Ok(())),
-                Poll::Ready(Ok(())) if buffer.filled().is_empty() => {
-                    Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()))
-                }
-                Poll::Ready(Ok(())) => {
-                    self.first = buffer.filled().first().copied();
-                    Poll::Ready(Ok(()))
-                }
-                verdict => verdict,
-            }
-        })
-        .await
-    }
-}
-
-impl AsyncRead for ClientTlsStream {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        if into.remaining() > 0
-            && let Some(first) = this.first.take()
-        {
-            into.put_slice(&[first]);
-            return Poll::Ready(Ok(()));
-        }
-        let read = ready!(Pin::new(&mut this.stream).poll_read(context, into));
-        Poll::Ready(
-            read.map_err(|error| io::Error::new(error.kind(), client_error_message(&error, &this.host, || None))),
-        )
-    }
-}
-
-impl AsyncWrite for ClientTlsStream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write_vectored(context, bytes)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
     }
 }

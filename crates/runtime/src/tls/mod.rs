@@ -4,6 +4,7 @@
 //! All files are PEM. A node and a client read them again when they change: see [`ServerTls::open`] and [`ClientTls`].
 
 mod client;
+mod client_stream;
 mod expiry;
 mod explain;
 mod faults;
@@ -13,8 +14,8 @@ mod plaintext;
 mod refusal;
 mod server;
 
-pub(crate) use client::connect;
 pub use client::{Accepts, ClientFiles, ClientTls};
+pub(crate) use client_stream::connect;
 pub use expiry::{CertificateState, certificate_state, expired_certificates, server_certificate_fault};
 pub use files::{BadTlsFile, TlsFiles, read_pem, set_default_provider};
 pub(crate) use handshakes::Handshakes;

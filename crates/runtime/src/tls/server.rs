@@ -58,37 +58,47 @@ pub(super) struct LoadedServerConfig {
     peers: Arc<dyn ClientCertVerifier>,
 }
 
+/// The callers that new files must not lock out.
+#[derive(Clone)]
+struct KnownCallers {
+    /// The name that other nodes dial.
+    peer_host: String,
+    /// A further name that clients may dial.
+    client_host: Option<String>,
+    peers_accept: Accepts,
+}
+
 impl ServerTls {
     /// Loads the files, and reloads them after each change until the result is dropped. New connections use the new
     /// contents. If those are invalid, or would make callers refuse a server that they accept now, the old contents
     /// stay in use and an error is logged.
     ///
-    /// For this check, `host` is the name that other nodes dial, `peers_accept` is their test of the certificate, and
-    /// `client_host` is a further name that clients may dial.
+    /// For this check, `peer_host` is the name that other nodes dial, `peers_accept` is their test of the certificate,
+    /// and `client_host` is a further name that clients may dial.
     ///
     /// # Errors
     /// If a file cannot be used.
     pub async fn open(
         disk: Arc<dyn Disk>,
         files: ServerFiles,
-        (host, client_host): (String, Option<String>),
+        (peer_host, client_host): (String, Option<String>),
         name_of: NameOf,
         peers_accept: Accepts,
     ) -> Result<Arc<ServerTls>, BadTlsFile> {
         let ServerFiles { own, client_ca, peer_ca, .. } = files.clone();
-        let (watched, read) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
-        let current = LoadedServerConfig::new(&files, &read, |_| Ok(()))?;
+        let (watched, contents) = WatchedFiles::open(disk, vec![own.cert, own.key, client_ca, peer_ca]).await?;
+        let current = LoadedServerConfig::new(&files, &contents, |_| Ok(()))?;
         // Clients may trust another CA or use another name, so a node without peers can still be of use.
-        if let Ok(Some(fault)) = current.fault(&files, &host) {
+        if let Ok(Some(fault)) = current.fault(&files, &peer_host) {
             tracing::warn!("other nodes refuse this node: the certificate {} {fault}", files.own.cert.display());
         }
 
         let tls = Arc::new(ServerTls { files, name_of, current: RwLock::new(Arc::new(current)) });
-        let mut hosts = vec![host];
-        hosts.extend(client_host);
-        let (reloaded, watched) = (Arc::downgrade(&tls), Arc::new(AsyncMutex::new(watched)));
+        let weak_tls = Arc::downgrade(&tls);
+        let watched = Arc::new(AsyncMutex::new(watched));
+        let callers = KnownCallers { peer_host, client_host, peers_accept };
         crate::supervisor::spawn_restarting("server certificate reload", move || {
-            reload_on_change(reloaded.clone(), watched.clone(), hosts.clone(), peers_accept.clone())
+            reload_on_change(weak_tls.clone(), watched.clone(), callers.clone())
         });
         Ok(tls)
     }
@@ -101,7 +111,7 @@ impl ServerTls {
         self.current.read().clone()
     }
 
-    /// The owner of a certificate that the handshake has accepted.
+    /// The owner of a certificate that the handshake has accepted. `None` for a client that may omit it, and has.
     ///
     /// # Errors
     /// If the certificate has no subject.
@@ -109,39 +119,39 @@ impl ServerTls {
         if chain.is_empty() && self.files.is_certificate_optional {
             return Ok(None);
         }
-        let (own, intermediates) = chain.split_first().ok_or("the client presented no certificate")?;
+        let (leaf, intermediates) = chain.split_first().ok_or("the client presented no certificate")?;
         let current = self.current();
         let signed_by =
-            |ca: &Arc<dyn ClientCertVerifier>| ca.verify_client_cert(own, intermediates, UnixTime::now()).is_ok();
-        let subject = (self.name_of)(own)?;
+            |ca: &Arc<dyn ClientCertVerifier>| ca.verify_client_cert(leaf, intermediates, UnixTime::now()).is_ok();
+        let subject = (self.name_of)(leaf)?;
         let is_client = signed_by(&current.clients);
         let is_node = signed_by(&current.peers);
         Ok(Some(Identity { subject, is_client, is_node, credential: None }))
     }
 }
 
-async fn reload_on_change(
-    tls: Weak<ServerTls>,
-    watched: Arc<AsyncMutex<WatchedFiles>>,
-    hosts: Vec<String>,
-    peers_accept: Accepts,
-) {
+async fn reload_on_change(tls: Weak<ServerTls>, watched: Arc<AsyncMutex<WatchedFiles>>, callers: KnownCallers) {
     let mut watched = watched.lock().await;
-    let mut rejected = None;
+    let mut rejected_contents = None;
     loop {
-        let (read, is_new) = match rejected.take() {
-            None => (watched.changed().await, true),
-            Some(read) => match clock::timeout(RECHECK_INTERVAL, watched.changed()).await {
-                Ok(changed) => (changed, true),
-                Err(_) => (read, false),
+        let mut is_recheck = false;
+        let contents = match rejected_contents.take() {
+            None => watched.changed().await,
+            Some(rejected) => match clock::timeout(RECHECK_INTERVAL, watched.changed()).await {
+                Ok(changed) => changed,
+                Err(_) => {
+                    is_recheck = true;
+                    rejected
+                }
             },
         };
 
         let Some(tls) = tls.upgrade() else { return };
-        let check =
-            |next: &LoadedServerConfig| next.check_replacement(&tls.current(), &tls.files, &hosts, &peers_accept);
-        let next =
-            read.clone().map_err(BadTlsFile::from).and_then(|read| LoadedServerConfig::new(&tls.files, &read, check));
+        let check = |next: &LoadedServerConfig| next.check_replacement(&tls.current(), &tls.files, &callers);
+        let next = match &contents {
+            Ok(contents) => LoadedServerConfig::new(&tls.files, contents, check),
+            Err(unreadable) => Err(BadTlsFile::from(unreadable.clone())),
+        };
         watched.note_rejection(next.as_ref().err());
 
         match next {
@@ -150,8 +160,8 @@ async fn reload_on_change(
                 tracing::info!("reloaded the certificates; new connections use them");
             }
             Err(error) => {
-                rejected = Some(read);
-                if is_new {
+                rejected_contents = Some(contents);
+                if !is_recheck {
                     expiry::count_rejected_reload();
                     tracing::error!("cannot reload the certificates; keeping the previous ones: {error}");
                 }
@@ -166,17 +176,16 @@ impl LoadedServerConfig {
         server_fault(&self.chain, self.peer_roots.clone(), &files.peer_ca, host)
     }
 
-    /// Refuses a new certificate or CA that would lock out callers who accept the `old` certificate. The first of the
-    /// `hosts` is the one that other nodes call.
+    /// Refuses a new certificate or CA that would lock out callers who accept the `old` certificate.
     fn check_replacement(
         &self,
         old: &LoadedServerConfig,
         files: &ServerFiles,
-        hosts: &[String],
-        peers_accept: &Accepts,
+        callers: &KnownCallers,
     ) -> Result<(), BadTlsFile> {
-        let fault = self.new_fault(old, files, hosts);
+        let fault = self.new_fault(old, files, callers);
         if self.chain == old.chain {
+            // Only a change of the CA file can have caused a fault.
             return match fault {
                 Some(_) => Err(files::missing_ca_error(&files.peer_ca, &files.own)),
                 None => Ok(()),
@@ -191,7 +200,8 @@ impl LoadedServerConfig {
             return Err(unusable(format!("the certificate {fault}")));
         }
 
-        let peers_accepted_old = old.is_accepted_at(files, &hosts[0]) && peers_accept(&old.chain[0]).is_ok();
+        let KnownCallers { peer_host, peers_accept, .. } = callers;
+        let peers_accepted_old = old.is_accepted_at(files, peer_host) && peers_accept(&old.chain[0]).is_ok();
         if peers_accepted_old {
             peers_accept(&self.chain[0]).map_err(unusable)?;
         }
@@ -203,11 +213,13 @@ impl LoadedServerConfig {
     }
 
     /// Why callers would refuse this certificate at a host where they accept the `old` one.
-    fn new_fault(&self, old: &LoadedServerConfig, files: &ServerFiles, hosts: &[String]) -> Option<String> {
+    fn new_fault(&self, old: &LoadedServerConfig, files: &ServerFiles, callers: &KnownCallers) -> Option<String> {
         let was_accepted = |host: &&String| old.is_accepted_at(files, host);
         let fault_at = |host: &String| self.fault(files, host).ok().flatten();
-        if hosts.iter().any(|host| was_accepted(&host)) {
-            return hosts.iter().filter(was_accepted).find_map(fault_at);
+        let known_hosts = std::iter::once(&callers.peer_host).chain(&callers.client_host);
+        let working_hosts: Vec<&String> = known_hosts.filter(was_accepted).collect();
+        if !working_hosts.is_empty() {
+            return working_hosts.into_iter().find_map(fault_at);
         }
 
         // The node does not know which of the old names its clients use, so at least one of them must stay valid.
@@ -222,15 +234,15 @@ impl LoadedServerConfig {
     /// certificates for the metrics.
     fn new(
         files: &ServerFiles,
-        read: &[String],
+        contents: &[String],
         check: impl FnOnce(&LoadedServerConfig) -> Result<(), BadTlsFile>,
     ) -> Result<LoadedServerConfig, BadTlsFile> {
-        let [cert, key, client_ca, peer_ca] = read else { unreachable!("four files were read") };
+        let [cert, key, client_ca, peer_ca] = contents else { unreachable!("four files were read") };
         let pair = files.own.parse_pair(cert, key)?;
-        let clients = files::parse_roots(&files.client_ca, client_ca)?;
-        let peers = files::parse_roots(&files.peer_ca, peer_ca)?;
-        let mut all = clients.clone();
-        all.extend(peers.roots.iter().cloned());
+        let client_roots = files::parse_roots(&files.client_ca, client_ca)?;
+        let peer_roots = files::parse_roots(&files.peer_ca, peer_ca)?;
+        let mut all_roots = client_roots.clone();
+        all_roots.extend(peer_roots.roots.iter().cloned());
         let verifier = |roots, path: &PathBuf| {
             let mut builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
             if files.is_certificate_optional {
@@ -242,21 +254,20 @@ impl LoadedServerConfig {
         let builder =
             ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13]);
         let builder = builder.map_err(|error| files.own.unusable(&error))?;
-        let builder = builder.with_client_cert_verifier(verifier(all, &files.client_ca)?);
+        let builder = builder.with_client_cert_verifier(verifier(all_roots, &files.client_ca)?);
         let config = builder.with_single_cert(pair.chain.clone(), pair.key);
         let mut config = config.map_err(|error| files.own.unusable(&error))?;
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
 
-        let peer_roots = peers.clone();
-        let clients = verifier(clients, &files.client_ca)?;
-        let peers = verifier(peers, &files.peer_ca)?;
-        let current = LoadedServerConfig { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
-        check(&current)?;
+        let clients = verifier(client_roots, &files.client_ca)?;
+        let peers = verifier(peer_roots.clone(), &files.peer_ca)?;
+        let loaded = LoadedServerConfig { config: Arc::new(config), chain: pair.chain, peer_roots, clients, peers };
+        check(&loaded)?;
 
-        expiry::record_server_chain(&current.chain);
+        expiry::record_server_chain(&loaded.chain);
         expiry::record_expiry("server_ca", &parse_certificates(&files.client_ca, client_ca)?);
         expiry::record_expiry("peer_ca", &parse_certificates(&files.peer_ca, peer_ca)?);
-        Ok(current)
+        Ok(loaded)
     }
 
     pub(super) fn config(&self) -> Arc<ServerConfig> {
