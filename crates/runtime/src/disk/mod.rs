@@ -13,6 +13,7 @@ use std::sync::Arc;
 mod error;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod inode;
+mod limits;
 #[cfg(target_os = "linux")]
 mod orphan;
 mod reads;
@@ -21,8 +22,9 @@ mod reserve;
 pub mod sim;
 
 pub use error::DiskError;
+pub use limits::{fail_too_long_files, file_bytes_max, open_files_max, raise_open_files_max};
 pub use reads::ReadCounter;
-pub use real::{RealDisk, fail_too_long_files, file_bytes_max, open_files_max, raise_open_files_max};
+pub use real::RealDisk;
 pub use reserve::{ReservingDisk, is_reserve_sparse, reserved_bytes};
 pub use sim::SimDisk;
 

@@ -1,5 +1,5 @@
-//! [`RealDisk`]: the implementation of [`Disk`] on the operating system's files, and the process's limits on files.
-//! Each error of the disk names its operation and path.
+//! [`RealDisk`]: the implementation of [`Disk`] on the operating system's files. Each error names its operation and
+//! path.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is what the ban points to")]
 
 use super::error::{check_same_directory, with_context};
@@ -27,30 +27,6 @@ impl RealDisk {
     pub fn new() -> RealDisk {
         RealDisk
     }
-}
-
-/// Raises the number of files that this process may have open to the hard limit, and returns it. Each connection takes
-/// one, and so does each open segment of a log.
-pub fn raise_open_files_max() -> io::Result<u64> {
-    // On macOS, the hard limit is infinite, and a setting of the kernel is the real one.
-    rlimit::increase_nofile_limit(u64::MAX)
-}
-
-/// From now on, a write beyond the limit of the file size (`ulimit -f`) fails. Without this call, the operating system
-/// kills the process before it can log the reason.
-pub fn fail_too_long_files() {
-    // SAFETY: ignoring a signal runs no code. The call fails only for invalid signals.
-    unsafe { libc::signal(libc::SIGXFSZ, libc::SIG_IGN) };
-}
-
-/// How many files this process may have open.
-pub fn open_files_max() -> io::Result<u64> {
-    rlimit::Resource::NOFILE.get_soft()
-}
-
-/// How large a file of this process may be (`ulimit -f`).
-pub fn file_bytes_max() -> io::Result<u64> {
-    rlimit::Resource::FSIZE.get_soft()
 }
 
 /// The permissions of a new directory at `path`, before the umask. Only the owner has access, unless the parent has the
@@ -336,7 +312,7 @@ impl File for RealFile {
 
     fn allocated_bytes(&self) -> io::Result<u64> {
         let metadata = self.file.metadata().map_err(|error| with_context("length of", &self.path, error))?;
-        Ok(metadata.len().min(std::os::unix::fs::MetadataExt::blocks(&metadata) * 512))
+        Ok(metadata.len().min(metadata.blocks() * 512))
     }
 
     fn is_at(&self, path: &Path) -> io::Result<bool> {

@@ -23,7 +23,7 @@ const STEP_BYTES: u64 = 256 << 10;
 pub struct ReservingDisk {
     disk: Arc<dyn Disk>,
     path: PathBuf,
-    bytes: u64,
+    full_len: u64,
     /// The space that the file holds, if it has its full length. The holder of the lock may change the file.
     filled_bytes: Arc<Mutex<Option<u64>>>,
     /// The reserve file, kept open so that a probe cannot fail for lack of file descriptors.
@@ -51,7 +51,7 @@ impl ReservingDisk {
         ReservingDisk {
             disk,
             path: dir.join(RESERVE_FILE),
-            bytes,
+            full_len: bytes,
             filled_bytes: Arc::default(),
             probe_file: Arc::default(),
         }
@@ -93,12 +93,12 @@ impl ReservingDisk {
         let mode = if self.disk.exists(&self.path)? { OpenMode::ReadWrite } else { OpenMode::CreateNew };
         let file = self.disk.open(&self.path, mode)?;
         let mut len = file.len()?;
-        while len < self.bytes {
-            len = self.bytes.min(len + STEP_BYTES);
+        while len < self.full_len {
+            len = self.full_len.min(len + STEP_BYTES);
             file.reserve(len)?;
         }
         // An earlier start may have had a larger reserve.
-        file.set_len(self.bytes)?;
+        file.set_len(self.full_len)?;
         if is_sparse(&*file) {
             tracing::warn!("the file system holds no space for {}; see `seedlog doctor`", self.path.display());
         }
@@ -109,7 +109,10 @@ impl ReservingDisk {
 impl Disk for ReservingDisk {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
         let mut filled_bytes = self.filled_bytes.lock();
-        let filled = filled_bytes.map_or_else(|| self.fill(), Ok);
+        let filled = match *filled_bytes {
+            Some(bytes) => Ok(bytes),
+            None => self.fill(),
+        };
         *filled_bytes = filled.as_ref().ok().copied();
 
         let free = self.disk.free_bytes(dir)?;

@@ -13,9 +13,9 @@ pub(super) enum DirectoryEntry {
 }
 
 pub(super) enum DirectoryChange {
-    Link { name: String, node: DirectoryEntry },
+    Link { name: String, entry: DirectoryEntry },
     Unlink { name: String },
-    Rename { from: String, to: String, node: DirectoryEntry },
+    Rename { from: String, to: String, entry: DirectoryEntry },
 }
 
 impl DirectoryChange {
@@ -28,15 +28,15 @@ impl DirectoryChange {
 
     fn apply(&self, names: &mut BTreeMap<String, DirectoryEntry>) {
         match self {
-            DirectoryChange::Link { name, node } => {
-                names.insert(name.clone(), node.clone());
+            DirectoryChange::Link { name, entry } => {
+                names.insert(name.clone(), entry.clone());
             }
             DirectoryChange::Unlink { name } => {
                 names.remove(name);
             }
-            DirectoryChange::Rename { from, to, node } => {
+            DirectoryChange::Rename { from, to, entry } => {
                 names.remove(from);
-                names.insert(to.clone(), node.clone());
+                names.insert(to.clone(), entry.clone());
             }
         }
     }

@@ -45,7 +45,6 @@ pub(super) struct DiskEngine {
     state: Mutex<DiskState>,
 }
 
-/// A planned crash.
 pub(super) struct PlannedCrash {
     /// The countdown has not begun, and begins when a file is next truncated.
     pub(super) awaits_truncation: bool,
@@ -60,6 +59,7 @@ pub(super) struct DiskState {
     pub(super) seed: u64,
     /// Counts the starts of the process. A handle from an earlier start is dead.
     pub(super) process_epoch: u64,
+    /// A planned crash has happened, and all calls fail until the test starts the disk again.
     pub(super) down: bool,
     pub(super) planned_crash: Option<PlannedCrash>,
     pub(super) operations: u64,
@@ -71,6 +71,7 @@ pub(super) struct DiskState {
     pub(super) fired: BTreeMap<&'static str, u64>,
     pub(super) observer: Option<Observer>,
     pub(super) on_down: Option<CrashHook>,
+    /// What [`DiskEngine::run`] has yet to report to the observer, and to `on_down`.
     events: Vec<DiskEvent>,
     went_down: bool,
 }
@@ -132,7 +133,7 @@ impl DiskEngine {
 
     /// Runs an operation that changes the disk. It is counted and reported to the observer, and may trigger a planned
     /// crash. If the crash interrupts the operation, `act` receives a random generator, with which it decides how much
-    /// of its work takes effect.
+    /// of its work takes effect. `act` returns the number of bytes that it has written.
     pub(super) fn mutate(
         &self,
         call: DiskCall<'_>,
@@ -280,7 +281,7 @@ impl DiskState {
     pub(super) fn create_file(&mut self, path: &Path, crash_rng: Option<&mut ChaCha12Rng>) -> io::Result<Arc<Inode>> {
         let (parent, name) = parent_and_name(path)?;
         let inode = Inode::new(self.disk_used_bytes.clone());
-        let link = DirectoryChange::Link { name: name.to_owned(), node: DirectoryEntry::File(inode.clone()) };
+        let link = DirectoryChange::Link { name: name.to_owned(), entry: DirectoryEntry::File(inode.clone()) };
         let directory = self.directory(parent)?;
         if directory.current.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());

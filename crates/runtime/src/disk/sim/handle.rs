@@ -120,12 +120,12 @@ impl File for SimFile {
             }
             let wanted = len - end;
             let mut count = bytes_that_fit(state, &body, path, end, wanted)?;
-            let full = count < wanted;
+            let is_disk_full = count < wanted;
             if let Some(rng) = crash_rng {
                 count = rng.random_range(0..=count);
             }
             body.allocate(end + count);
-            if full { Err(enospc()) } else { Ok(count) }
+            if is_disk_full { Err(enospc()) } else { Ok(count) }
         })?;
         Ok(())
     }
@@ -151,7 +151,7 @@ fn apply_read_faults(
     if let Some(sector) = state.trigger_fault_with(FaultKind::LatentSector, path, position, length, pick) {
         body.bad_sectors.insert(sector);
     }
-    if body.bad_sector_in(position, length).is_some() { Err(eio()) } else { Ok(()) }
+    if body.has_bad_sector_in(position, length) { Err(eio()) } else { Ok(()) }
 }
 
 /// How much of a write fits onto the disk. A write that does not extend the file always fits.
@@ -212,7 +212,7 @@ fn sync(handle: &InodeHandle, operation: &'static str) -> io::Result<()> {
         if !body.durable.is_empty()
             && let Some(rng) = state.faults.trigger_fault(FaultKind::BitRot, path)
         {
-            let byte = body.rot(rng).expect("something is durable and nothing is pending");
+            let byte = body.flip_random_bit(rng).expect("something is durable and nothing is pending");
             state.record_fault(FaultKind::BitRot.name(), path, byte, 1);
         }
         Ok(0)
@@ -236,8 +236,8 @@ impl SimMap {
         let InodeHandle { engine, inode, path, process_epoch } = &self.handle;
         let first = position as u64 / PAGE_BYTES * PAGE_BYTES;
         let end = ((position + len) as u64).next_multiple_of(PAGE_BYTES);
-        let bad = inode.body().bad_sector_in(first, end - first);
-        if bad.is_some() {
+        let has_bad_sector = inode.body().has_bad_sector_in(first, end - first);
+        if has_bad_sector {
             engine.run(|state| state.kill(*process_epoch, path));
         }
     }

@@ -1,8 +1,9 @@
 //! A simulated file: its current content, its durable content, and the changes in between.
 
+use super::power_loss::{DirtyPages, PowerLossOutcome, RangeOutcome, SurvivingSectors};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -53,7 +54,7 @@ pub(super) struct FileContent {
     disk_used_bytes: Arc<AtomicU64>,
 }
 
-enum UnsyncedChange {
+pub(super) enum UnsyncedChange {
     Write {
         position: u64,
         content: WriteContent,
@@ -66,7 +67,7 @@ enum UnsyncedChange {
     },
 }
 
-enum WriteContent {
+pub(super) enum WriteContent {
     Bytes(Vec<u8>),
     Zeros(u64),
 }
@@ -98,21 +99,6 @@ impl WriteContent {
     }
 }
 
-/// What a power loss did to an unsynced change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PowerLossOutcome {
-    Survived,
-    Lost,
-    Torn,
-}
-
-/// The outcome of a power loss for one unsynced range of a file.
-pub(super) struct RangeOutcome {
-    pub(super) position: u64,
-    pub(super) length: u64,
-    pub(super) outcome: PowerLossOutcome,
-}
-
 impl FileContent {
     pub(super) fn read(&self, buf: &mut [u8], position: u64) -> usize {
         let start = (position.min(self.cached.len() as u64)) as usize;
@@ -121,8 +107,7 @@ impl FileContent {
         count
     }
 
-    /// Replaces the whole content durably.
-    pub(super) fn tamper(&mut self, bytes: Vec<u8>) {
+    pub(super) fn replace_durably(&mut self, bytes: Vec<u8>) {
         self.pending.clear();
         self.durable.clone_from(&bytes);
         self.cached = bytes;
@@ -146,7 +131,7 @@ impl FileContent {
         if length == 0 {
             return;
         }
-        content.apply(&mut self.cached, position, 0, length);
+        content.apply_all(&mut self.cached, position);
         self.set_occupied_bytes(self.occupied_bytes.max(self.cached.len() as u64));
         self.restore_sectors(position, length);
         self.pending.push(UnsyncedChange::Write { position, content });
@@ -167,8 +152,8 @@ impl FileContent {
     }
 
     pub(super) fn sync(&mut self) {
-        for pending in std::mem::take(&mut self.pending) {
-            match pending {
+        for change in std::mem::take(&mut self.pending) {
+            match change {
                 UnsyncedChange::Write { position, content } => content.apply_all(&mut self.durable, position),
                 UnsyncedChange::SetLen(len) => self.durable.resize(len as usize, 0),
                 UnsyncedChange::Mapped { position, bytes } => {
@@ -192,8 +177,8 @@ impl FileContent {
         let mut outcomes = Vec::new();
         let pending = std::mem::take(&mut self.pending);
         let mut pages = DirtyPages::draw(&pending, rng);
-        for operation in &pending {
-            match operation {
+        for change in &pending {
+            match change {
                 UnsyncedChange::Write { position, content } => {
                     let outcome = self.persist_surviving_sectors(*position, content, rng);
                     outcomes.push(RangeOutcome { position: *position, length: content.len(), outcome });
@@ -236,20 +221,20 @@ impl FileContent {
 
     pub(super) fn is_pending(&self, byte: u64) -> bool {
         let covers = |position: u64, length: u64| (position..position + length).contains(&byte);
-        self.pending.iter().any(|pending| match pending {
+        self.pending.iter().any(|change| match change {
             UnsyncedChange::Write { position, content } => covers(*position, content.len()),
             UnsyncedChange::Mapped { position, bytes } => covers(*position, bytes.len() as u64),
             UnsyncedChange::SetLen(len) => byte >= *len,
         })
     }
 
-    /// Changes a durable byte. A cached change of the same byte stays visible.
+    /// Changes a durable byte, and returns whether it exists. A cached change of the same byte stays visible.
     pub(super) fn corrupt(&mut self, byte: u64, xor: u8) -> bool {
-        let dirty = self.is_pending(byte);
+        let is_pending = self.is_pending(byte);
         let Some(durable) = self.durable.get_mut(byte as usize) else { return false };
         *durable ^= xor;
         let value = *durable;
-        if !dirty && let Some(cached) = self.cached.get_mut(byte as usize) {
+        if !is_pending && let Some(cached) = self.cached.get_mut(byte as usize) {
             *cached = value;
         }
         true
@@ -257,7 +242,7 @@ impl FileContent {
 
     /// Flips a bit of a durable byte and returns where. Starts at a random place and takes the first byte that is not
     /// zero, since pre-written zeros hold no data.
-    pub(super) fn rot(&mut self, rng: &mut ChaCha12Rng) -> Option<u64> {
+    pub(super) fn flip_random_bit(&mut self, rng: &mut ChaCha12Rng) -> Option<u64> {
         let len = self.durable.len() as u64;
         if len == 0 {
             return None;
@@ -270,12 +255,9 @@ impl FileContent {
         Some(byte)
     }
 
-    /// The first unreadable sector of the range.
-    pub(super) fn bad_sector_in(&self, position: u64, length: u64) -> Option<u64> {
+    pub(super) fn has_bad_sector_in(&self, position: u64, length: u64) -> bool {
         let end = (position + length).min(self.cached.len() as u64);
-        (position < end)
-            .then(|| self.bad_sectors.range(position / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).next().copied())
-            .flatten()
+        position < end && self.bad_sectors.range(position / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).next().is_some()
     }
 
     /// A sector becomes readable when it is completely rewritten, up to the end of the file at most.
@@ -311,109 +293,4 @@ impl Drop for FileContent {
     fn drop(&mut self) {
         self.disk_used_bytes.fetch_sub(self.occupied_bytes, Ordering::Relaxed);
     }
-}
-
-/// Which sectors of a write reached the disk.
-enum SurvivingSectors {
-    All,
-    None,
-    Prefix(u64),
-    Some(Vec<bool>),
-}
-
-impl SurvivingSectors {
-    fn draw(sectors: u64, rng: &mut ChaCha12Rng) -> SurvivingSectors {
-        match rng.random_range(0..4u32) {
-            0 => SurvivingSectors::All,
-            1 => SurvivingSectors::None,
-            _ if sectors < 2 && rng.random_bool(0.5) => SurvivingSectors::All,
-            _ if sectors < 2 => SurvivingSectors::None,
-            2 => SurvivingSectors::Prefix(rng.random_range(1..sectors)),
-            _ => SurvivingSectors::Some((0..sectors).map(|_| rng.random_bool(0.5)).collect()),
-        }
-    }
-
-    fn keeps(&self, sector: u64) -> bool {
-        match self {
-            SurvivingSectors::All => true,
-            SurvivingSectors::None => false,
-            SurvivingSectors::Prefix(sectors) => sector < *sectors,
-            SurvivingSectors::Some(kept) => kept[sector as usize],
-        }
-    }
-
-    fn outcome(&self) -> PowerLossOutcome {
-        match self {
-            SurvivingSectors::All => PowerLossOutcome::Survived,
-            SurvivingSectors::None => PowerLossOutcome::Lost,
-            SurvivingSectors::Some(kept) if kept.iter().all(|kept| *kept) => PowerLossOutcome::Survived,
-            SurvivingSectors::Some(kept) if !kept.contains(&true) => PowerLossOutcome::Lost,
-            SurvivingSectors::Prefix(_) | SurvivingSectors::Some(_) => PowerLossOutcome::Torn,
-        }
-    }
-}
-
-/// What a power loss does to the changed pages of a map.
-struct DirtyPages(BTreeMap<u64, DirtyPage>);
-
-struct DirtyPage {
-    /// How many writes to this page have been replayed so far.
-    replayed_writes: u64,
-    /// The kernel wrote the page to the disk after this many writes. Later ones are lost.
-    written_back_after: u64,
-    write_count: u64,
-    kept: SurvivingSectors,
-}
-
-impl DirtyPages {
-    fn draw(pending: &[UnsyncedChange], rng: &mut ChaCha12Rng) -> DirtyPages {
-        let mut write_count: BTreeMap<u64, u64> = BTreeMap::new();
-        for operation in pending {
-            if let UnsyncedChange::Mapped { position, bytes } = operation {
-                for page in pages_of(*position, bytes.len() as u64) {
-                    *write_count.entry(page).or_default() += 1;
-                }
-            }
-        }
-        let draw = |(page, write_count): (u64, u64)| {
-            let kept = SurvivingSectors::draw(PAGE_BYTES / SECTOR_BYTES, rng);
-            let written_back_after = if rng.random_bool(0.5) { write_count } else { rng.random_range(0..=write_count) };
-            (page, DirtyPage { replayed_writes: 0, written_back_after, write_count, kept })
-        };
-        DirtyPages(write_count.into_iter().map(draw).collect())
-    }
-
-    /// Replays a mapped write onto the durable content, as far as it survives. Skips bytes past the end of the file.
-    fn write_back(&mut self, durable: &mut [u8], position: u64, bytes: &[u8]) {
-        for page_number in pages_of(position, bytes.len() as u64) {
-            let page = self.0.get_mut(&page_number).expect("drawn for every mapped store");
-            page.replayed_writes += 1;
-            if page.replayed_writes > page.written_back_after {
-                continue;
-            }
-            for nth in 0..PAGE_BYTES / SECTOR_BYTES {
-                let first = page_number * PAGE_BYTES + nth * SECTOR_BYTES;
-                let from = first.max(position);
-                let to = (first + SECTOR_BYTES).min(position + bytes.len() as u64).min(durable.len() as u64);
-                if from < to && page.kept.keeps(nth) {
-                    let source = &bytes[(from - position) as usize..(to - position) as usize];
-                    durable[from as usize..to as usize].copy_from_slice(source);
-                }
-            }
-        }
-    }
-
-    fn outcomes(&self) -> impl Iterator<Item = RangeOutcome> {
-        self.0.iter().map(|(number, page)| {
-            let outcome = match page.kept.outcome() {
-                PowerLossOutcome::Survived if page.written_back_after < page.write_count => PowerLossOutcome::Lost,
-                outcome => outcome,
-            };
-            RangeOutcome { position: number * PAGE_BYTES, length: PAGE_BYTES, outcome }
-        })
-    }
-}
-
-fn pages_of(position: u64, length: u64) -> std::ops::Range<u64> {
-    position / PAGE_BYTES..(position + length).div_ceil(PAGE_BYTES)
 }

@@ -45,7 +45,7 @@ impl SimDisk {
 
     /// Flips a bit of a synced byte that `seed` selects. `None` if nothing is synced.
     pub fn rot(&self, path: &Path, seed: u64) -> Option<u64> {
-        let position = self.inode(path)?.body().rot(&mut keyed_rng(seed, FaultKind::BitRot.name(), 0))?;
+        let position = self.inode(path)?.body().flip_random_bit(&mut keyed_rng(seed, FaultKind::BitRot.name(), 0))?;
         self.engine.run(|state| state.record_fault(FaultKind::BitRot.name(), path, position, 1));
         Some(position)
     }
@@ -68,7 +68,7 @@ impl SimDisk {
 
     /// Replaces the file's content durably. `false` if the file does not exist.
     pub fn tamper(&self, path: &Path, bytes: Vec<u8>) -> bool {
-        self.inode(path).map(|inode| inode.body().tamper(bytes)).is_some()
+        self.inode(path).map(|inode| inode.body().replace_durably(bytes)).is_some()
     }
 
     /// Removes the file's name durably.

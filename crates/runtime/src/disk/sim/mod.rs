@@ -21,6 +21,7 @@ mod fault;
 mod handle;
 mod inode;
 mod inspect;
+mod power_loss;
 
 pub use engine::ProcessCrashedError;
 pub use event::DiskEvent;
@@ -32,7 +33,8 @@ use super::{Disk, DiskError, File, Lock, Map, OpenMode};
 use directory::{Directory, DirectoryChange, DirectoryEntry};
 use engine::{DiskCall, DiskEngine, PlannedCrash, parent_and_name, takes_effect};
 use handle::{InodeHandle, SimFile, SimLock, SimMap};
-use inode::{Inode, PowerLossOutcome};
+use inode::Inode;
+use power_loss::PowerLossOutcome;
 use rand::SeedableRng;
 use rand_chacha::ChaCha12Rng;
 use std::collections::BTreeMap;
@@ -215,12 +217,12 @@ impl Disk for SimDisk {
             check_same_directory(from, to)?;
             let (parent, from_name) = parent_and_name(from)?;
             let (_, to_name) = parent_and_name(to)?;
-            let node = DirectoryEntry::File(state.file(from)?);
+            let entry = DirectoryEntry::File(state.file(from)?);
             if matches!(state.entry(to)?, Some(DirectoryEntry::Directory)) {
                 return Err(io::ErrorKind::IsADirectory.into());
             }
             if from_name != to_name && takes_effect(crash_rng) {
-                let change = DirectoryChange::Rename { from: from_name.to_owned(), to: to_name.to_owned(), node };
+                let change = DirectoryChange::Rename { from: from_name.to_owned(), to: to_name.to_owned(), entry };
                 state.directory(parent)?.change(change);
             }
             Ok(0)
@@ -248,20 +250,23 @@ impl Disk for SimDisk {
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         self.engine.query(DiskCall::new("look for", path), None, |state| {
-            let found = state.directories.contains_key(path) || state.file(path).is_ok();
-            Ok(found)
+            Ok(state.directories.contains_key(path) || state.file(path).is_ok())
         })
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        let found = self
+        let exists = self
             .engine
             .query(DiskCall::new("create directory", dir), None, |state| Ok(state.directories.contains_key(dir)))?;
         let Some(parent) = dir.parent() else {
-            let absolute = if found { Ok(()) } else { Err(io::ErrorKind::InvalidInput.into()) };
-            return absolute.map_err(|error| with_context("create directory", dir, error));
+            // Only `/` exists without a parent. Otherwise the path was relative.
+            return if exists {
+                Ok(())
+            } else {
+                Err(with_context("create directory", dir, io::ErrorKind::InvalidInput.into()))
+            };
         };
-        if !found {
+        if !exists {
             self.create_dir_all(parent)?;
             self.engine.mutate(DiskCall::new("create directory", dir), None, |state, crash_rng| {
                 let (_, name) = parent_and_name(dir)?;
@@ -269,7 +274,7 @@ impl Disk for SimDisk {
                     return Err(io::ErrorKind::AlreadyExists.into());
                 }
                 if takes_effect(crash_rng) {
-                    let change = DirectoryChange::Link { name: name.to_owned(), node: DirectoryEntry::Directory };
+                    let change = DirectoryChange::Link { name: name.to_owned(), entry: DirectoryEntry::Directory };
                     state.directory(parent)?.change(change);
                     state.directories.insert(dir.to_owned(), Directory::default());
                 }
@@ -352,8 +357,8 @@ fn retain_reachable(directories: BTreeMap<PathBuf, Directory>) -> BTreeMap<PathB
 fn files(directories: &BTreeMap<PathBuf, Directory>) -> Vec<(PathBuf, Arc<Inode>)> {
     let mut files = Vec::new();
     for (path, directory) in directories {
-        for (name, node) in &directory.current {
-            if let DirectoryEntry::File(inode) = node {
+        for (name, entry) in &directory.current {
+            if let DirectoryEntry::File(inode) = entry {
                 files.push((path.join(name), inode.clone()));
             }
         }
