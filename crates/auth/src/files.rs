@@ -1,7 +1,7 @@
 //! Loads the casbin model and policy from their files, and reloads them when they change.
 
 use crate::acl::{Acl, WeakAcl};
-use crate::rules::BadPolicy;
+use crate::policy::BadPolicy;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::supervisor::{KeptState, spawn_restarting_with};
 use seedlog_runtime::watched_files::{UnreadableFile, WatchedFiles};
@@ -51,7 +51,7 @@ impl PolicyFiles {
     }
 
     fn error_with_path(&self, error: BadPolicy) -> BadFile {
-        let path = if matches!(error, BadPolicy::Model { .. }) { &self.model } else { &self.policy };
+        let path = if matches!(error, BadPolicy::Model(_)) { &self.model } else { &self.policy };
         BadFile::Policy { path: path.clone(), error }
     }
 }

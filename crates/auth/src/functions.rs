@@ -18,10 +18,17 @@ pub const FUNCTIONS: [(&str, OperatorFunction); 2] =
 /// The compiled patterns of all policies loaded so far. This is global because casbin's functions cannot carry state.
 static PATTERNS: RwLock<BTreeMap<String, Regex>> = RwLock::new(BTreeMap::new());
 
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{pattern:?} is not a valid regular expression: {why}")]
+pub struct BadPattern {
+    pattern: String,
+    why: String,
+}
+
 /// Compiles and registers a pattern for `regexMatch`. A pattern that was not registered never matches.
-pub fn add_pattern(pattern: &str) -> Result<(), String> {
+pub fn add_pattern(pattern: &str) -> Result<(), BadPattern> {
     let compiled =
-        Regex::new(pattern).map_err(|error| format!("{pattern:?} is not a valid regular expression: {error}"))?;
+        Regex::new(pattern).map_err(|error| BadPattern { pattern: pattern.to_owned(), why: error.to_string() })?;
     PATTERNS.write().unwrap_or_else(PoisonError::into_inner).insert(pattern.to_owned(), compiled);
     Ok(())
 }

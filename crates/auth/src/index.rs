@@ -5,8 +5,8 @@
 
 use crate::expression::{Comparison, Expression, Operand, Operator, Term};
 use crate::matcher::{Matcher, Request, Variables};
-use crate::model::IS_ANY;
 use crate::roles::Roles;
+use crate::wildcards::IS_ANY;
 use regex::{RegexSet, RegexSetBuilder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -101,7 +101,7 @@ impl RuleIndex {
             }
             RuleIndex::OfRule(positions) => Candidates::Listed(positions),
             RuleIndex::OfRequest(matcher) => all_if(matcher.matches(request, &[]).unwrap_or(true)),
-            RuleIndex::IsAny => all_if(request.is_any),
+            RuleIndex::IsAny => all_if(request.is_any_topic),
             RuleIndex::Comparison(index) => {
                 let value = index.of_request.value(&variables.request, &request.values);
                 value.map_or(Candidates::All, |value| index.candidates(&value))

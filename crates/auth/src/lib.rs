@@ -28,20 +28,23 @@ mod model;
 mod object;
 mod password;
 mod permission;
+mod policy;
 mod roles;
 mod rules;
 pub mod scram;
 mod slips;
+mod wildcards;
 
 pub use acl::{AccessDenial, Acl, AclCounters, Decision};
 pub use action::Action;
 pub use files::{BadFile, PolicyFiles};
+pub use functions::BadPattern;
 pub use identity::Identity;
 #[cfg(feature = "certificates")]
 pub use identity::certificate::BadCertificate;
-pub use model::{MODEL, PREFIX_MODEL};
+pub use model::{BadModel, MODEL, PREFIX_MODEL};
 pub use object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, group, object_of, transaction};
 pub use password::{BadLogin, Password};
 pub use permission::Permission;
-pub use rules::BadPolicy;
+pub use policy::{BadLine, BadPolicy};
 pub use slips::PolicySlip;

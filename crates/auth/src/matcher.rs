@@ -13,7 +13,7 @@ pub const ALLOWS_ONLY: &str = "some(where (p_eft == allow))";
 
 /// The names that a matcher has for the values of a request and of a rule, such as `r_sub` and `p_sub`.
 pub struct Variables {
-    /// The names of [`Request::values`], and then that of [`Request::is_any`].
+    /// The names of [`Request::values`], and then that of [`Request::is_any_topic`].
     pub request: Vec<String>,
     pub rule: Vec<String>,
 }
@@ -24,7 +24,7 @@ pub struct Request<'a> {
     /// The subject, the object and the action.
     pub values: [&'a str; 3],
     /// Whether this is a check for [`crate::ANY_TOPIC`].
-    pub is_any: bool,
+    pub is_any_topic: bool,
 }
 
 pub struct Matcher {
@@ -35,7 +35,7 @@ pub struct Matcher {
 impl Matcher {
     /// # Errors
     /// If `text` has a syntax error.
-    pub fn new(text: &str, variables: &Variables, roles: &Roles) -> Result<Matcher, String> {
+    pub fn new(text: &str, variables: &Variables, roles: &Roles) -> casbin::Result<Matcher> {
         let mut casbin = DefaultModel::default();
         casbin.add_def("e", "e", ALLOWS_ONLY);
         casbin.add_def("m", "m", text);
@@ -51,7 +51,7 @@ impl Matcher {
         }
         // Otherwise, casbin would clear the shared roles.
         enforcer.enable_auto_build_role_links(false);
-        enforcer.set_role_manager(roles.manager()).map_err(|error| error.to_string())?;
+        enforcer.set_role_manager(roles.manager())?;
         Ok(Matcher { enforcer, rule_len: variables.rule.len() })
     }
 
@@ -63,14 +63,14 @@ impl Matcher {
         #[cfg(test)]
         EVALUATIONS.set(EVALUATIONS.get() + 1);
         let of_rule = (0..self.rule_len).map(|at| rule.get(at).map_or("", String::as_str).into());
-        let values = request.values.into_iter().map(Into::into).chain([request.is_any.into()]).chain(of_rule);
+        let values = request.values.into_iter().map(Into::into).chain([request.is_any_topic.into()]).chain(of_rule);
         self.enforcer.enforce(Arguments(values.collect()))
     }
 }
 
 /// Runs a casbin function synchronously. Such functions are async only because they could read files.
-pub fn run_now<T>(result: impl Future<Output = casbin::Result<T>>) -> Result<T, String> {
-    result.now_or_never().expect("it reads no file").map_err(|error| error.to_string())
+pub fn run_now<T>(result: impl Future<Output = casbin::Result<T>>) -> casbin::Result<T> {
+    result.now_or_never().expect("it reads no file")
 }
 
 struct Arguments(Vec<Dynamic>);

@@ -1,40 +1,22 @@
-//! [`Rules`]: parses and validates a policy file, and evaluates it with casbin.
-//!
-//! This file reads the lines of the policy itself, because casbin ignores a line that it does not understand.
+//! [`Rules`]: a model and a policy that are ready to decide calls. The index finds the rules that may match a call,
+//! casbin evaluates each of them, and the model's effect combines the results.
 
 use crate::action::Action;
-use crate::functions::add_pattern;
 use crate::index::RuleIndex;
 use crate::line::{PolicyLine, has_content, split_values};
 use crate::matcher::{Matcher, Request};
-use crate::model::{Effect, Model};
-use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, resource_of};
+use crate::model::{BadModel, Effect, Model};
+use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC};
+use crate::policy::{BadPolicy, Policy};
 use crate::roles::Roles;
 use crate::slips::{PolicySlip, find_slips};
 use seedlog_runtime::blocking_in_place;
-use seedlog_runtime::text::check_decoded;
-use seedlog_state::access::ResourceType;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A check that evaluates more rules than this, because the index cannot rule them out, leaves the runtime's threads.
+/// A check that evaluates at most this many rules runs directly in its task. A longer one first hands the other tasks
+/// of its thread to another thread.
 const INLINE_RULES_MAX: usize = 8;
-/// An error quotes at most this much of a line.
-const QUOTED_CHARS_MAX: usize = 200;
-
-/// Why a model or a policy cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BadPolicy {
-    #[error("the access control model cannot be used: {why}")]
-    Model { why: String },
-    #[error("line {line} of the policy, {text:?}, cannot be used: {why}")]
-    Rule { line: usize, text: String, why: String },
-    /// Has all slips, also those in allow rules, so that one attempt shows everything that needs a correction.
-    #[error("{}", slips.iter().map(PolicySlip::to_string).collect::<Vec<_>>().join("; "))]
-    IneffectiveDenial { slips: Vec<PolicySlip> },
-    #[error("the policy has no rules, so it allows nothing; a rule is a line such as: p, root, *, produce")]
-    NoRule,
-}
 
 pub struct Rules {
     model: Arc<Model>,
@@ -43,7 +25,7 @@ pub struct Rules {
     rules: Vec<PolicyLine>,
     /// The subjects and roles that the policy names.
     pub subjects: Vec<String>,
-    /// The lines that do not allow what they say.
+    /// The lines that are well-formed, but do not allow what they say.
     pub slips: Vec<PolicySlip>,
     /// Whether the model has rules that deny.
     pub can_deny: bool,
@@ -58,53 +40,30 @@ enum PolicyVerdict<'a> {
 }
 
 impl Rules {
-    pub fn read(model_text: &str, policy: &str) -> Result<Rules, BadPolicy> {
-        let bad_model = |why| BadPolicy::Model { why };
-        let model = Model::read(model_text).map_err(bad_model)?;
+    pub fn read(model_text: &str, policy_text: &str) -> Result<Rules, BadPolicy> {
+        let model = Model::read(model_text)?;
+        let Policy { rules, role_links } = Policy::parse(policy_text, &model)?;
 
-        let mut rules = Vec::new();
-        let mut links = Vec::new();
-        for (index, text) in policy.lines().enumerate().filter(|(_, text)| has_content(text)) {
-            let mut values = split_values(text);
-            let kind = values.remove(0);
-            // A spreadsheet pads each row to the longest.
-            let wanted = if kind == "p" { model.variables.rule.len() } else { 2 };
-            while values.len() > wanted && values.pop_if(|value| value.is_empty()).is_some() {}
-
-            let bad = |why| BadPolicy::Rule { line: index + 1, text: format!("{text:.QUOTED_CHARS_MAX$}"), why };
-            check_decoded(text).map_err(|error| bad(error.to_string()))?;
-            check_line(&model, &kind, &values).map_err(bad)?;
-
-            let line = PolicyLine { number: index + 1, text: text.trim().to_owned(), values };
-            if kind == "p" { rules.push(line) } else { links.push(line) }
-        }
-        if rules.is_empty() {
-            return Err(BadPolicy::NoRule);
-        }
-
-        let roles = Arc::new(Roles::new(links.iter().map(|link| (&*link.values[0], &*link.values[1]))));
-        let slips = find_slips(&model, &rules, &links, &roles);
+        // A `g` line has a member and its role.
+        let roles = Arc::new(Roles::new(role_links.iter().map(|link| (&*link.values[0], &*link.values[1]))));
+        let slips = find_slips(&model, &rules, &role_links, &roles);
+        // A slip in an allow rule grants too little, and gets a warning. One in a deny rule would grant too much.
         if slips.iter().any(|slip| slip.denies) {
             return Err(BadPolicy::IneffectiveDenial { slips });
         }
 
-        // As in casbin, a repeated rule has the priority of its last line.
-        let mut seen = BTreeSet::new();
-        rules.reverse();
-        rules.retain(|rule| seen.insert(rule.values.clone()));
-        rules.reverse();
-
+        let rules = without_repeats(rules);
         let values: Vec<&[String]> = rules.iter().map(|rule| &rule.values[..]).collect();
         let can_deny = model.effect != Effect::AllowsOnly;
         Ok(Rules {
-            matcher: Matcher::new(&model.matcher, &model.variables, &roles).map_err(bad_model)?,
+            matcher: Matcher::new(&model.matcher, &model.variables, &roles).map_err(BadModel::from)?,
             index: RuleIndex::new(&model.expression, &values, &model.variables, &roles),
-            subjects: rules.iter().chain(&links).map(|line| line.values[0].clone()).collect(),
+            subjects: rules.iter().chain(&role_links).map(|line| line.values[0].clone()).collect(),
             model,
             rules,
             slips,
             can_deny,
-            digest: digest(model_text, policy, can_deny),
+            digest: digest(model_text, policy_text, can_deny),
         })
     }
 
@@ -120,43 +79,59 @@ impl Rules {
     }
 
     fn decide(&self, subject: &str, action: Action, object: &str) -> PolicyVerdict<'_> {
-        let is_any = object == ANY_TOPIC;
+        let is_any_topic = object == ANY_TOPIC;
         let object = match object {
+            // The matcher learns of this case from `is_any_topic`, and gets an object that is no topic's name.
             ANY_TOPIC => CLUSTER,
+            // Only a rule for `*` can cover all topics, and only if the model permits no exceptions from it.
             EVERY_TOPIC if self.model.star_covers_all => "*",
             EVERY_TOPIC => return PolicyVerdict::Denied,
             other => other,
         };
-        let request = Request { values: [subject, object, action.name()], is_any };
+        let request = Request { values: [subject, object, action.name()], is_any_topic };
 
         let candidates = self.index.candidates(request, &self.model.variables);
         let evaluate = || self.evaluate(request, candidates.positions(self.rules.len()));
-        let has_many = candidates.positions(self.rules.len()).nth(INLINE_RULES_MAX).is_some();
-        if has_many { blocking_in_place(evaluate) } else { evaluate() }
+        let has_many_candidates = candidates.positions(self.rules.len()).nth(INLINE_RULES_MAX).is_some();
+        if has_many_candidates { blocking_in_place(evaluate) } else { evaluate() }
     }
 
+    /// Tries the rules at `positions`, in the order of the policy.
     fn evaluate(&self, request: Request<'_>, positions: impl Iterator<Item = usize>) -> PolicyVerdict<'_> {
         let effect = self.model.effect;
-        let mut allowing = None;
-        for at in positions {
-            let rule = &self.rules[at];
-            match self.matcher.matches(request, &rule.values) {
-                Ok(false) => {}
-                Ok(true) if !self.model.denies(&rule.values) => {
-                    allowing.get_or_insert(rule);
-                    if matches!(effect, Effect::AllowsOnly | Effect::FirstRuleDecides) {
-                        break;
-                    }
-                }
-                Ok(true) | Err(_) => return PolicyVerdict::Denied,
+        let mut first_allowing = None;
+        for position in positions {
+            let rule = &self.rules[position];
+            let Ok(is_match) = self.matcher.matches(request, &rule.values) else { return PolicyVerdict::Denied };
+            if !is_match {
+                continue;
+            }
+            if self.model.denies(&rule.values) {
+                return PolicyVerdict::Denied;
+            }
+
+            first_allowing.get_or_insert(rule);
+            // With the other effects, a later rule can still deny.
+            if matches!(effect, Effect::AllowsOnly | Effect::FirstRuleDecides) {
+                break;
             }
         }
-        match allowing {
+
+        match first_allowing {
             Some(rule) => PolicyVerdict::AllowedBy(rule),
             None if effect == Effect::AllowsByDefault => PolicyVerdict::AllowedByDefault,
             None => PolicyVerdict::Denied,
         }
     }
+}
+
+/// Keeps the last line of a repeated rule, because casbin gives the rule that line's priority.
+fn without_repeats(mut rules: Vec<PolicyLine>) -> Vec<PolicyLine> {
+    let mut seen = BTreeSet::new();
+    rules.reverse();
+    rules.retain(|rule| seen.insert(rule.values.clone()));
+    rules.reverse();
+    rules
 }
 
 /// Hashes the model and the policy, ignoring comments and blank lines. The order of the rules matters only if some of
@@ -173,78 +148,6 @@ fn digest(model: &str, policy: &str, can_deny: bool) -> String {
     let text = format!("{}\n{}", model.join("\n"), rules.join("\n"));
     let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
     hash.as_ref()[..6].iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn check_line(model: &Model, kind: &str, values: &[String]) -> Result<(), String> {
-    match kind {
-        "p" => check_rule(model, values),
-        "g" if model.has_roles && values.len() == 2 => Ok(()),
-        "g" if model.has_roles => Err("a role is a line such as: g, ann, operator".to_owned()),
-        _ if kind.contains([';', '\t']) => Err("its values must be separated by commas".to_owned()),
-        _ => Err("it must begin with `p`, or with `g` if the model defines roles".to_owned()),
-    }
-}
-
-fn check_rule(model: &Model, values: &[String]) -> Result<(), String> {
-    let has = values.len();
-    let wants = model.variables.rule.len();
-    if has != wants {
-        let names = Vec::from_iter(model.variables.rule.iter().map(|name| &name["p_".len()..])).join(", ");
-        return Err(format!("it has {has} values after `p`, and the model has {wants}: {names}"));
-    }
-
-    for &at in &model.action_positions {
-        check_action(&values[at])?;
-    }
-    for &at in &model.prefix_positions {
-        check_prefix(&values[at])?;
-    }
-    for &at in &model.literal_positions {
-        check_literal(&values[at])?;
-    }
-
-    if let Some(effect) = model.effect_position.map(|at| &*values[at])
-        && !model.rule_effects().contains(&effect)
-    {
-        return Err(format!(
-            "this model ignores the effect {effect:?}, expected {}",
-            model.rule_effects().join(" or ")
-        ));
-    }
-
-    for &at in &model.regex_positions {
-        add_pattern(&values[at])?;
-    }
-    Ok(())
-}
-
-/// Rejects text after the `*` of a `keyMatch` pattern. It would be ignored, so `*-public` would match everything.
-fn check_prefix(pattern: &str) -> Result<(), String> {
-    match pattern.split_once('*') {
-        None | Some((_, "")) => Ok(()),
-        Some((_, rest)) => Err(format!("keyMatch would ignore {rest:?} after the `*` of {pattern:?}; use regexMatch")),
-    }
-}
-
-/// Rejects a pattern such as `shop.*` where the model compares with `==`, because it would never match.
-fn check_literal(object: &str) -> Result<(), String> {
-    let is_topic = resource_of(object).0 == ResourceType::Topic;
-    let is_pattern = object.ends_with('*') || (is_topic && object.contains('*'));
-    if is_pattern && object != "*" {
-        return Err(format!(
-            "the model compares objects with `==`, so {object:?} is not a pattern; for prefixes, use \
-             `keyMatch(r.obj, p.obj)` in the model's matcher"
-        ));
-    }
-    Ok(())
-}
-
-/// Rejects an unknown action, which would never match.
-fn check_action(name: &str) -> Result<(), String> {
-    if Action::ALL.iter().any(|action| action.name() == name) {
-        return Ok(());
-    }
-    Err(format!("{name:?} is not an action; the actions are {}", Action::ALL.map(Action::name).join(", ")))
 }
 
 #[cfg(test)]
@@ -264,15 +167,11 @@ pub mod tests {
         )
     }
 
-    fn allows(rules: &Rules, subject: &str, action: Action, object: &str) -> bool {
-        rules.allow(subject, action, object)
-    }
-
     #[test]
     fn the_files_of_the_book_allow_root_to_produce_and_consume_and_nothing_else() {
         let rules = Rules::read(MODEL, POLICY).unwrap();
         for object in ["", "*", "orders"] {
-            let allowed = |subject| Action::ALL.map(|action| allows(&rules, subject, action, object));
+            let allowed = |subject| Action::ALL.map(|action| rules.allow(subject, action, object));
             assert_eq!(allowed("root"), [true, true, false, false], "{object:?}");
             assert_eq!(allowed("nobody"), [false; 4], "{object:?}");
             assert_eq!(allowed("*"), [false; 4], "{object:?}");
@@ -282,9 +181,9 @@ pub mod tests {
     #[test]
     fn a_rule_for_one_topic_holds_for_no_other() {
         let rules = Rules::read(MODEL, "p, web, orders, produce\r\n\r\n# all topics\r\np, web, *, consume").unwrap();
-        assert!(allows(&rules, "web", Produce, "orders") && allows(&rules, "web", Consume, "bills"));
+        assert!(rules.allow("web", Produce, "orders") && rules.allow("web", Consume, "bills"));
         for object in ["", "*", "order", "orders2"] {
-            assert!(!allows(&rules, "web", Produce, object), "{object:?}");
+            assert!(!rules.allow("web", Produce, object), "{object:?}");
         }
     }
 
@@ -297,15 +196,15 @@ pub mod tests {
             model.replace("r.sub == p.sub", "g(r.sub, p.sub)").replace("r.act == p.act", "regexMatch(r.act, p.act)");
         let policy = "g, ann, operator\np, operator, *, produce|admin, allow\np, ann, audit, .*, deny";
         let rules = Rules::read(&model, policy).unwrap();
-        assert!(allows(&rules, "ann", Admin, "orders") && allows(&rules, "operator", Produce, "audit"));
-        assert!(!allows(&rules, "ann", Admin, "audit") && !allows(&rules, "ann", Peer, "orders"));
+        assert!(rules.allow("ann", Admin, "orders") && rules.allow("operator", Produce, "audit"));
+        assert!(!rules.allow("ann", Admin, "audit") && !rules.allow("ann", Peer, "orders"));
     }
 
     #[test]
     fn matchers_have_the_usual_precedence_and_a_value_in_quotes_may_have_commas() {
         let matches = |matcher: &str, policy: &str, subject: &str, object: &str| {
             let model = MODEL.replace("r.sub == p.sub && r.obj == p.obj && r.act == p.act", matcher);
-            allows(&Rules::read(&model, policy).unwrap(), subject, Produce, object)
+            Rules::read(&model, policy).unwrap().allow(subject, Produce, object)
         };
         let or = "r.sub == \"root\" || r.sub == p.sub && r.obj != p.obj";
         let rule = "p, web, secret, any";
@@ -333,9 +232,9 @@ pub mod tests {
                  p, banned, {some}, admin, allow\np, banned, {all}, admin, deny"
             );
             let rules = Rules::read(&model.replace("r.obj == p.obj", matcher), &policy).unwrap();
-            assert!(allows(&rules, "web", Admin, ANY_TOPIC) && !allows(&rules, "web", Admin, CLUSTER), "{matcher}");
+            assert!(rules.allow("web", Admin, ANY_TOPIC) && !rules.allow("web", Admin, CLUSTER), "{matcher}");
             for (subject, action) in [("web", Produce), ("banned", Admin), ("nobody", Admin)] {
-                assert!(!allows(&rules, subject, action, ANY_TOPIC), "{matcher}: {subject}");
+                assert!(!rules.allow(subject, action, ANY_TOPIC), "{matcher}: {subject}");
             }
         }
     }
@@ -357,7 +256,7 @@ pub mod tests {
         {
             let model = MODEL.replace("r.act == p.act", &format!("{excludes} && r.act == p.act"));
             let rules = Rules::read(&model, "p, web, *, produce\np, ann, orders, produce").unwrap();
-            let allowed = |who| [ANY_TOPIC, "orders", "secret"].map(|object| allows(&rules, who, Produce, object));
+            let allowed = |who| [ANY_TOPIC, "orders", "secret"].map(|object| rules.allow(who, Produce, object));
             assert_eq!(["web", "ann"].map(allowed), [[true, true, false]; 2], "{excludes}");
         }
     }
@@ -367,7 +266,7 @@ pub mod tests {
         let policy = "p, root, *, consume, allow\np, web, e*, consume, allow";
         let allowed = |matcher: &str, effect: &str| {
             let rules = Rules::read(&model_of(&format!("g(r.sub, p.sub) && {matcher}"), effect), policy).unwrap();
-            ["root", "web"].map(|who| allows(&rules, who, Consume, EVERY_TOPIC))
+            ["root", "web"].map(|who| rules.allow(who, Consume, EVERY_TOPIC))
         };
         let allows_only = "some(where (p.eft == allow))";
         assert_eq!(allowed("keyMatch(r.obj, p.obj)", allows_only), [true, false]);
@@ -380,10 +279,10 @@ pub mod tests {
         let policy = "p, web, shop.*, consume\np, web, g*, consume\np, web, group:shop*, consume\np, root, *, consume";
         let rules = Rules::read(PREFIX_MODEL, policy).unwrap();
         for object in ["shop.orders", "games", "group:shop-1", ANY_TOPIC] {
-            assert!(allows(&rules, "web", Consume, object), "{object}");
+            assert!(rules.allow("web", Consume, object), "{object}");
         }
         for object in ["shop", "group:billing", "transaction:shop.1", CLUSTER] {
-            assert!(!allows(&rules, "web", Consume, object) && allows(&rules, "root", Consume, object), "{object}");
+            assert!(!rules.allow("web", Consume, object) && rules.allow("root", Consume, object), "{object}");
         }
     }
 
@@ -410,9 +309,9 @@ pub mod tests {
         let model = MODEL.replace("[matchers]", "[role_definition]\ng = _, _\n[matchers]");
         let model = model.replace("r.sub == p.sub", "g(r.sub, p.sub)");
         let rules = Rules::read(&model, "g, a, b\ng, b, c\ng, c, a\np, c, *, produce\np, d, *, consume").unwrap();
-        assert!(allows(&rules, "a", Produce, "") && !allows(&rules, "a", Consume, ""));
+        assert!(rules.allow("a", Produce, "") && !rules.allow("a", Consume, ""));
         let chain: String = (0..30).map(|number| format!("g, {number}, {}\n", number + 1)).collect();
-        assert!(allows(&Rules::read(&model, &format!("{chain}p, 30, *, produce")).unwrap(), "0", Produce, ""));
+        assert!(Rules::read(&model, &format!("{chain}p, 30, *, produce")).unwrap().allow("0", Produce, ""));
     }
 
     #[test]
@@ -462,8 +361,8 @@ pub mod tests {
             let model = MODEL.replace(part, instead);
             assert_ne!(model, MODEL);
             let error = Rules::read(&model, POLICY).map(drop).unwrap_err();
-            assert!(matches!(error, BadPolicy::Model { .. }), "{instead:?}: {error:?}");
+            assert!(matches!(error, BadPolicy::Model(_)), "{instead:?}: {error:?}");
         }
-        assert!(matches!(Rules::read("", POLICY).map(drop), Err(BadPolicy::Model { .. })));
+        assert!(matches!(Rules::read("", POLICY).map(drop), Err(BadPolicy::Model(_))));
     }
 }

@@ -111,20 +111,23 @@ impl ClientExchange {
         let mut attributes = challenge.split(',');
         let nonce = attribute(attributes.next(), "r=")?;
         let salt = BASE64_STANDARD.decode(attribute(attributes.next(), "s=")?).map_err(|_| BadLogin::Malformed)?;
-        let iterations = attribute(attributes.next(), "i=")?.parse().ok();
-        let iterations = iterations.filter(|count| iterations_allowed.contains(count)).ok_or(BadLogin::Malformed)?;
+        let iterations: u32 = attribute(attributes.next(), "i=")?.parse().map_err(|_| BadLogin::Malformed)?;
+        if !iterations_allowed.contains(&iterations) {
+            return Err(BadLogin::Malformed);
+        }
         if !nonce.starts_with(&self.nonce) {
             return Err(BadLogin::Nonce);
         }
 
         let salted = salted_password(self.mechanism, password.as_bytes(), &salt, iterations);
-        let signed = format!("c=biws,r={nonce}");
-        let auth_message = format!("{},{challenge},{signed}", self.bare);
+        // `biws` is the header of the first message, `n,,`, in base64.
+        let without_proof = format!("c=biws,r={nonce}");
+        let auth_message = format!("{},{challenge},{without_proof}", self.bare);
         let proof = client_proof(self.mechanism, &salted, auth_message.as_bytes());
         let server_key = sign(self.mechanism, &salted, b"Server Key");
         let signature = sign(self.mechanism, &server_key, auth_message.as_bytes());
         Ok(ClientProof {
-            message: format!("{signed},p={}", BASE64_STANDARD.encode(proof)),
+            message: format!("{without_proof},p={}", BASE64_STANDARD.encode(proof)),
             expected_response: format!("v={}", BASE64_STANDARD.encode(signature)),
         })
     }
@@ -188,9 +191,9 @@ impl Challenge {
     /// If the message is malformed, belongs to another exchange, or does not prove the password.
     pub fn verify(self, message: &[u8]) -> Result<String, BadLogin> {
         let message = str::from_utf8(message).map_err(|_| BadLogin::Malformed)?;
-        let (signed, proof) = message.rsplit_once(",p=").ok_or(BadLogin::Malformed)?;
+        let (without_proof, proof) = message.rsplit_once(",p=").ok_or(BadLogin::Malformed)?;
         let proof = BASE64_STANDARD.decode(proof).map_err(|_| BadLogin::Malformed)?;
-        let mut attributes = signed.split(',');
+        let mut attributes = without_proof.split(',');
         if attribute(attributes.next(), "c=")? != BASE64_STANDARD.encode(&self.first.gs2_header) {
             return Err(BadLogin::Malformed);
         }
@@ -202,7 +205,7 @@ impl Challenge {
         }
 
         let Credential { mechanism, ref stored_key, ref server_key, .. } = self.credential;
-        let auth_message = format!("{},{},{signed}", self.first.bare, self.message());
+        let auth_message = format!("{},{},{without_proof}", self.first.bare, self.message());
         let client_key = xor(&proof, &sign(mechanism, &stored_key.0, auth_message.as_bytes()));
         let is_proved = bool::from(hash(mechanism, &client_key).ct_eq(&stored_key.0));
         if !is_proved || proof.len() != key_bytes(mechanism) {
@@ -281,8 +284,8 @@ mod tests {
     fn only_the_clients_own_nonce_may_precede_the_nonce() {
         for (nonce, expected) in [("ab", Ok(())), ("aab", Ok(())), ("xab", Err(BadLogin::Nonce))] {
             let challenge = challenge(b"n,,n=user,r=a", "b").unwrap();
-            let signed = format!("n=user,r=a,{},c=biws,r={nonce}", challenge.message());
-            let proof = BASE64_STANDARD.encode(client_proof(Sha256, &SALTED, signed.as_bytes()));
+            let without_proof = format!("n=user,r=a,{},c=biws,r={nonce}", challenge.message());
+            let proof = BASE64_STANDARD.encode(client_proof(Sha256, &SALTED, without_proof.as_bytes()));
             assert_eq!(challenge.verify(format!("c=biws,r={nonce},p={proof}").as_bytes()).map(drop), expected);
         }
     }

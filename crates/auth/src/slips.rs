@@ -116,9 +116,9 @@ fn strip_label<'a>(name: &'a str, label: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
+    use crate::rules::Rules;
     use crate::rules::tests::{POLICY, model_of};
-    use crate::rules::{BadPolicy, Rules};
-    use crate::{Action, MODEL, PREFIX_MODEL};
+    use crate::{Action, BadPolicy, MODEL, PREFIX_MODEL};
 
     const WITH_ROLES: &str = "g(r.sub, p.sub) && keyMatch(r.obj, p.obj) && r.act == p.act";
     const ALLOW_AND_DENY: &str = "some(where (p.eft == allow)) && !some(where (p.eft == deny))";
