@@ -15,12 +15,38 @@ use seedlog_log::format::crc32c;
 use seedlog_log::{CHECKPOINTS_PER_SEGMENT, put_frame, take_frames};
 use seedlog_runtime::buggify::Threshold;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::Entry;
+use seedlog_state::entry::{Entry, EntryId};
 use seedlog_state::{FeatureLevel, Outcome};
 
 const MAGIC: [u8; 8] = *b"SLCHUNK2";
 /// The usual size of a chunk. The next backup reads the last chunk again, to continue from its state.
 const CHUNK_BYTES: Threshold = Threshold::new(32 << 20, "small_writes", 4 << 10);
+
+/// Why a file, or the entries and the checkpoint from a node, do not form a chunk.
+#[derive(Debug, thiserror::Error)]
+pub enum BadChunk {
+    #[error("it has {bytes} bytes instead of {expected}")]
+    Size { bytes: u64, expected: u64 },
+    #[error("it does not match the checksum in its name")]
+    Checksum,
+    #[error("it is not a backup chunk")]
+    Header,
+    /// The checkpoint or a frame does not decode.
+    #[error("{0}")]
+    Undecodable(String),
+    #[error("entry {id} does not follow {previous}")]
+    OutOfOrder { id: EntryId, previous: String },
+    #[error("entry {id}: {why}")]
+    Payload { id: EntryId, why: String },
+    /// Later entries may be unreadable for this version.
+    #[error(
+        "the log has feature level {level}, and this version of seedlog supports only level {}",
+        FeatureLevel::SUPPORTED
+    )]
+    TooNew { level: FeatureLevel },
+    #[error("the manifest describes other entries")]
+    OtherEntries,
+}
 
 /// Log entries, and the state before and after them.
 pub struct Chunk {
@@ -34,6 +60,12 @@ impl Chunk {
     pub fn outcomes(&self) -> impl Iterator<Item = (&Entry, Outcome)> {
         let mut checkpoint = self.before.clone();
         self.entries.iter().map(move |entry| (entry, checkpoint.apply(entry).expect("it was applied before")))
+    }
+
+    /// Appends an entry that the restore has created.
+    pub fn push(&mut self, entry: Entry) {
+        self.after.apply(&entry).expect("an encoded command decodes");
+        self.entries.push(entry);
     }
 
     /// Removes the first entry after which `is_past` is true, and all later ones.
@@ -81,7 +113,7 @@ impl ChunkBuilder {
 
     /// # Errors
     /// The same as for [`apply_next`].
-    pub fn add(&mut self, mut entry: Entry) -> Result<Outcome, String> {
+    pub fn add(&mut self, mut entry: Entry) -> Result<Outcome, BadChunk> {
         let outcome = apply_next(&mut self.after, &entry)?;
         // Store the append time that the state machine assigned. An entry that the node sent from memory still carries
         // the time that its leader proposed, which can be earlier.
@@ -107,35 +139,30 @@ fn file_name(first_index: u64, bytes: &[u8]) -> String {
 ///
 /// # Errors
 /// If the entry does not follow the last one, does not decode, or belongs to a later version.
-fn apply_next(checkpoint: &mut Checkpoint, entry: &Entry) -> Result<Outcome, String> {
+fn apply_next(checkpoint: &mut Checkpoint, entry: &Entry) -> Result<Outcome, BadChunk> {
     let id = entry.id;
     if id.index != checkpoint.next_index() || checkpoint.last.is_some_and(|last| last.term > id.term) {
-        let last = checkpoint.last.map_or_else(|| "the start of the log".to_owned(), |last| format!("entry {last}"));
-        return Err(format!("entry {id} does not follow {last}"));
+        let previous =
+            checkpoint.last.map_or_else(|| "the start of the log".to_owned(), |last| format!("entry {last}"));
+        return Err(BadChunk::OutOfOrder { id, previous });
     }
 
-    let outcome = checkpoint.apply(entry).map_err(|error| format!("entry {id}: {error}"))?;
+    let outcome = checkpoint.apply(entry).map_err(|error| BadChunk::Payload { id, why: error.to_string() })?;
     check_level(checkpoint.state.level)?;
     Ok(outcome)
 }
 
-/// # Errors
-/// If `level` is newer than this version supports, so that later entries may be unreadable.
-fn check_level(level: FeatureLevel) -> Result<(), String> {
-    let supported = FeatureLevel::SUPPORTED;
-    if level <= supported {
-        return Ok(());
-    }
-    Err(format!("the log has feature level {level}, and this version of seedlog supports only level {supported}"))
+fn check_level(level: FeatureLevel) -> Result<(), BadChunk> {
+    if level <= FeatureLevel::SUPPORTED { Ok(()) } else { Err(BadChunk::TooNew { level }) }
 }
 
 /// Decodes a checkpoint of any version.
 ///
 /// # Errors
 /// If it is not valid, or belongs to a later version.
-pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, String> {
+pub fn decode_checkpoint(bytes: &[u8]) -> Result<Checkpoint, BadChunk> {
     check_level(Checkpoint::level(bytes).unwrap_or_default())?;
-    Checkpoint::decode(bytes).map_err(|error| error.to_string())
+    Checkpoint::decode(bytes).map_err(|error| BadChunk::Undecodable(error.to_string()))
 }
 
 impl ChunkInfo {
@@ -147,30 +174,29 @@ impl ChunkInfo {
         let file = target.full_name(&self.file);
         let bytes = target.read(&self.file).await?;
         let bytes = bytes.ok_or_else(|| Error::Missing { file: file.clone() })?;
-        self.decode(bytes).map_err(|what| Error::Damaged { file, what })
+        self.decode(bytes).map_err(|damage| Error::Damaged { file, what: damage.to_string() })
     }
 
-    fn decode(&self, mut bytes: Bytes) -> Result<Chunk, String> {
+    fn decode(&self, mut bytes: Bytes) -> Result<Chunk, BadChunk> {
         if bytes.len() as u64 != self.bytes {
-            return Err(format!("it has {} bytes instead of {}", bytes.len(), self.bytes));
+            return Err(BadChunk::Size { bytes: bytes.len() as u64, expected: self.bytes });
         }
         if file_name(self.before.index, &bytes) != self.file {
-            return Err("it does not match the checksum in its name".to_owned());
+            return Err(BadChunk::Checksum);
         }
 
-        let not_a_chunk = || "it is not a backup chunk".to_owned();
-        let body = bytes.strip_prefix(&MAGIC).ok_or_else(not_a_chunk)?;
+        let body = bytes.strip_prefix(&MAGIC).ok_or(BadChunk::Header)?;
         bytes.advance(bytes.len() - body.len());
-        let length = bytes.try_get_u32_le().map_err(|_| not_a_chunk())? as usize;
-        let before = decode_checkpoint(bytes.get(..length).ok_or_else(not_a_chunk)?)?;
-        let entries = take_frames(bytes.slice(length..))?;
+        let length = bytes.try_get_u32_le().map_err(|_| BadChunk::Header)? as usize;
+        let before = decode_checkpoint(bytes.get(..length).ok_or(BadChunk::Header)?)?;
+        let entries = take_frames(bytes.slice(length..)).map_err(|error| BadChunk::Undecodable(error.to_string()))?;
 
         let mut after = before.clone();
         for entry in &entries {
             apply_next(&mut after, entry)?;
         }
         if LogPosition::from(&before) != self.before || LogPosition::from(&after) != self.after {
-            return Err("the manifest describes other entries".to_owned());
+            return Err(BadChunk::OtherEntries);
         }
         Ok(Chunk { before, entries, after })
     }

@@ -1,5 +1,8 @@
 //! The errors of all backup operations.
 
+use seedlog_runtime::clock::format_timestamp;
+use std::ops::Range;
+
 /// Why a backup was not taken, not read or not restored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -51,4 +54,60 @@ pub enum Error {
     Open(#[from] seedlog_log::OpenError),
     #[error(transparent)]
     Write(#[from] seedlog_log::WriteError),
+}
+
+/// The reasons for [`Error::NotCovered`]. In the messages, "it" is the backup.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WhyNotCovered {
+    #[error("that log would have no records")]
+    EmptyLog,
+
+    #[error("it has no such topic; `seedlog backup verify` lists the topics")]
+    UnknownTopic,
+    #[error("the topic has {count} partitions: name one of them with --partition")]
+    PartitionRequired { count: usize },
+    #[error("the last partition of the topic is {last}")]
+    UnknownPartition { last: usize },
+    #[error("that partition would have no records")]
+    EmptyPartition,
+    #[error("it begins at offset {0}")]
+    BeginsAtOffset(u64),
+    #[error("it ends at offset {0}")]
+    EndsAtOffset(u64),
+    #[error("it lacks the records {0:?}")]
+    OffsetsInGap(Range<u64>),
+    #[error("a mirror skipped the offsets {0:?}")]
+    SkippedByMirror(Range<u64>),
+    #[error(
+        "the records {batch:?} are one batch, which is restored whole or not at all; offset {} includes it",
+        batch.end
+    )]
+    InsideBatch { batch: Range<u64> },
+
+    #[error("it begins at {}", format_timestamp(*time_ms))]
+    BeginsAtTime { time_ms: u64 },
+    #[error("it ends at {}; leave out the time to restore all of it", format_timestamp(*time_ms))]
+    EndsAtTime { time_ms: u64 },
+    #[error(
+        "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
+    )]
+    WrongClock { ahead_ms: u64 },
+    #[error("it lacks {count} records from between {} and {}", format_timestamp(*from_ms), format_timestamp(*to_ms))]
+    RecordsInGap { count: u64, from_ms: u64, to_ms: u64 },
+    #[error(
+        "it lacks topic or group changes from between {} and {}; --until-offset restores the records without them",
+        format_timestamp(*from_ms),
+        format_timestamp(*to_ms)
+    )]
+    ChangesInGap { from_ms: u64, to_ms: u64 },
+
+    #[error("it has no such deletion; take one more backup if the deletion is new")]
+    UnknownDeletion,
+    #[error("it lacks the deletion and {records} records from that time; --until-offset restores earlier ones")]
+    DeletionInGap { records: u64 },
+    #[error(
+        "it lacks a topic that was created and deleted later, maybe with this name; --until-offset restores an \
+         earlier topic"
+    )]
+    TopicInGap,
 }

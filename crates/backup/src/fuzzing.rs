@@ -17,7 +17,7 @@ pub async fn manifest(body: &[u8]) {
     target.replace_manifest(atomic_file::encode(MAGIC, body).into()).await.expect("no fault is injected");
 
     if let Ok(Some(manifest)) = Manifest::read_checked(&mut target).await {
-        _ = crate::take::unreported_gaps(&target, &manifest).await;
+        _ = crate::gaps::unreported_gaps(&target, &manifest).await;
     }
     let has_chunks = verify(&mut target).await.is_ok_and(|verified| verified.chunks > 0);
     let is_restorable = plan(&mut target, None).await.is_ok();

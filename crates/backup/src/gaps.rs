@@ -79,8 +79,35 @@ impl GapTracker {
     }
 }
 
-/// The records that were appended after the last backup in `previous`, and deleted before the first one in `next`, as in
-/// [`GapTracker::missed`]. None are missed if `previous` has no finished backup of the same cluster.
+/// Finds the gaps that an interrupted backup left, so that this run can report them.
+pub async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<GapTracker, Error> {
+    let last_finished = manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1));
+    let chunks = &manifest.chunks[last_finished..];
+    let before_first_gap = chunks.windows(2).position(|pair| pair[0].has_gap_until(&pair[1]));
+    let Some(before_first_gap) = before_first_gap else { return Ok(GapTracker::default()) };
+
+    let mut gaps = GapTracker::default();
+    let mut previous_end: Option<Checkpoint> = None;
+    for info in &chunks[before_first_gap..] {
+        let chunk = info.read(target).await?;
+        if let Some(previous_end) = previous_end
+            && previous_end != chunk.before
+        {
+            gaps.add(&previous_end, &chunk.before);
+        }
+        for (_, outcome) in chunk.outcomes() {
+            gaps.fill(&outcome);
+        }
+        previous_end = Some(chunk.after);
+    }
+
+    // These records are not new in this run.
+    gaps.filled_records = 0;
+    Ok(gaps)
+}
+
+/// The records that were appended after the last backup in `previous`, and deleted before the first one in `next`, as
+/// in [`GapTracker::missed`]. None are missed if `previous` has no finished backup of the same cluster.
 ///
 /// # Errors
 /// If a file cannot be read, or `next` has no finished backup.

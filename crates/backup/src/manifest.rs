@@ -41,6 +41,13 @@ pub struct ChunkInfo {
     pub after: LogPosition,
 }
 
+impl ChunkInfo {
+    /// Whether the backup lacks entries between this chunk and the `next` one.
+    pub fn has_gap_until(&self, next: &ChunkInfo) -> bool {
+        self.after.index != next.before.index
+    }
+}
+
 /// A position between two entries. The partition offsets are in the chunks, so that the manifest stays small.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LogPosition {

@@ -5,16 +5,15 @@
 //! [`RestorePlan::write`] then writes the log.
 
 use crate::chunk::Chunk;
-use crate::error::Error;
+use crate::error::{Error, WhyNotCovered};
 use crate::manifest::{ChunkInfo, Manifest};
 use crate::offsets::PartitionRange;
 use crate::target::Target;
-use crate::until::RestorePoint;
+use crate::until::{LastChunk, RestorePoint};
 use rand::Rng as _;
 use seedlog_log::{Config, WriteError, Writer};
 use seedlog_runtime::blocking;
 use seedlog_runtime::buggify::Threshold;
-use seedlog_runtime::clock::format_timestamp;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
 use seedlog_state::Command;
@@ -62,7 +61,7 @@ pub struct RestorePlan<'a> {
     /// The chunks before `last`.
     chunks: Vec<ChunkInfo>,
     last: Chunk,
-    restored: RestoreSummary,
+    summary: RestoreSummary,
 }
 
 /// Chooses the part of the last finished backup until `until`, or all of it.
@@ -77,80 +76,100 @@ pub async fn plan(target: &mut Target, until: Option<RestorePoint>) -> Result<Re
     }
 
     let Some(newest) = chunks.last() else { return Err(Error::NoBackup { target: target.to_string() }) };
-    let (mut at, mut last) = match &until {
+    let requested = match &until {
         Some(until) => until.find(target, &chunks).await?,
-        None => (chunks.len() - 1, newest.read(target).await?),
+        None => LastChunk { position: chunks.len() - 1, chunk: newest.read(target).await? },
     };
-
-    let asked_at = at;
-    let (first, start, lacking) = loop {
-        let first = first_needed_chunk(target, &chunks[..=at], &last.after).await?;
-        let start = if first == at { last.before.clone() } else { chunks[first].read(target).await?.before };
-        let lacking = lacking(&start, &last.after);
-
-        // Deleting a topic lets the cluster purge old segments at once, so the backup often has a gap just before the
-        // deletion. If the topic received no records since the gap began, end the log before the gap instead.
-        if let Some(RestorePoint::Deletion(name)) = &until
-            && let Some(gap) = last_gap(&chunks[..=at])
-            && lacking.iter().any(|it| it.topic == *name)
-        {
-            let before_gap = chunks[gap].read(target).await?;
-            if partition_ends(&before_gap.after, name) == partition_ends(&last.after, name) {
-                at = gap;
-                last = before_gap;
-                continue;
-            }
-        }
-        break (first, start, lacking);
-    };
+    let requested_position = requested.position;
+    let ChunkSelection { first_position, start, last, lacking } =
+        select_chunks(target, &chunks, requested, until.as_ref()).await?;
+    let LastChunk { position: last_position, chunk: mut last } = last;
 
     let aborted = last.after.state.transactions.open().map(|(name, ..)| name.to_owned()).collect();
     if let Some(reset) = last.after.reset_transactions_entry() {
-        last.after.apply(&reset).expect("an encoded command decodes");
-        last.entries.push(reset);
+        last.push(reset);
     }
     if let Some(trim) = last.after.trim_missing_records_entry(&start) {
-        last.after.apply(&trim).expect("an encoded command decodes");
-        last.entries.push(trim);
+        last.push(trim);
     }
     if let Some(erase) = last.after.erase_again_entry(&start) {
-        last.after.apply(&erase).expect("an encoded command decodes");
-        last.entries.push(erase);
+        last.push(erase);
     }
+
     let end = &last.after.state;
     if let Some(until) = until
         && end.topics.kept_records() == 0
     {
-        return Err(until.not_covered("that log would have no records".to_owned()));
+        return Err(until.not_covered(WhyNotCovered::EmptyLog));
     }
 
-    let restored = RestoreSummary {
+    let summary = RestoreSummary {
         cluster_id,
         topics: end.topics.infos(),
         lacking,
-        ends_early: at < asked_at,
+        ends_early: last_position < requested_position,
         aborted,
         users: end.access.users().len(),
         acls: end.access.bindings().len(),
         time_ms: end.time_ms,
     };
-    Ok(RestorePlan { target, chunks: chunks[first..at].to_vec(), last, restored })
+    Ok(RestorePlan { target, chunks: chunks[first_position..last_position].to_vec(), last, summary })
+}
+
+/// The chunks of which a restored log consists.
+struct ChunkSelection {
+    first_position: usize,
+    /// The checkpoint before the first chunk.
+    start: Checkpoint,
+    last: LastChunk,
+    lacking: Vec<PartitionRange>,
+}
+
+/// Selects the chunks for a log that ends with `last`, or earlier: see [`RestoreSummary::ends_early`].
+async fn select_chunks(
+    target: &Target,
+    chunks: &[ChunkInfo],
+    mut last: LastChunk,
+    until: Option<&RestorePoint>,
+) -> Result<ChunkSelection, Error> {
+    loop {
+        let chunks = &chunks[..=last.position];
+        let first_position = first_needed_chunk(target, chunks, &last.chunk.after).await?;
+        let start = if first_position == last.position {
+            last.chunk.before.clone()
+        } else {
+            chunks[first_position].read(target).await?.before
+        };
+        let lacking = lacking_records(&start, &last.chunk.after);
+
+        // Deleting a topic lets the cluster purge old segments at once, so the backup often has a gap just before the
+        // deletion. If the topic received no records since the gap began, end the log before the gap instead.
+        if let Some(RestorePoint::Deletion(name)) = until
+            && let Some(position) = position_before_last_gap(chunks)
+            && lacking.iter().any(|it| it.topic == *name)
+        {
+            let chunk = chunks[position].read(target).await?;
+            if partition_ends(&chunk.after, name) == partition_ends(&last.chunk.after, name) {
+                last = LastChunk { position, chunk };
+                continue;
+            }
+        }
+        return Ok(ChunkSelection { first_position, start, last, lacking });
+    }
 }
 
 /// Checks that a backup taken at `taken_ms` reaches `time_ms`, and that its append times can be trusted.
-fn check_time(time_ms: u64, chunks: &[ChunkInfo], taken_ms: u64) -> Result<(), String> {
+fn check_time(time_ms: u64, chunks: &[ChunkInfo], taken_ms: u64) -> Result<(), WhyNotCovered> {
     // The clocks of the cluster and of the backup's machine may differ, so the later one counts.
     let last_append_ms = chunks.last().map_or(0, |last| last.after.time_ms);
     let end_ms = last_append_ms.max(taken_ms);
     if time_ms > end_ms + 1 {
-        return Err(format!("it ends at {}; leave out the time to restore all of it", format_timestamp(end_ms)));
+        return Err(WhyNotCovered::EndsAtTime { time_ms: end_ms });
     }
 
     let ahead_ms = end_ms - taken_ms;
     if ahead_ms > CLOCK_SKEW_MS_MAX {
-        return Err(format!(
-            "its last append time is {ahead_ms} ms after the backup was taken, so a clock was wrong; use --until-offset"
-        ));
+        return Err(WhyNotCovered::WrongClock { ahead_ms });
     }
     Ok(())
 }
@@ -158,7 +177,7 @@ fn check_time(time_ms: u64, chunks: &[ChunkInfo], taken_ms: u64) -> Result<(), S
 impl RestorePlan<'_> {
     /// See [`RestoreSummary::lacking`].
     pub fn lacking(&self) -> &[PartitionRange] {
-        &self.restored.lacking
+        &self.summary.lacking
     }
 
     /// Ends the log with commands that remove the limits of size and age from the cluster's defaults and all topics.
@@ -175,16 +194,15 @@ impl RestorePlan<'_> {
                 self.append_command(&Command::SetTopic { topic: topic.id, change });
             }
         }
-        self.restored.topics = self.last.after.state.topics.infos();
+        self.summary.topics = self.last.after.state.topics.infos();
     }
 
     fn append_command(&mut self, command: &Command) {
-        let end = &mut self.last.after;
+        let end = &self.last.after;
         let id = EntryId { index: end.next_index(), term: end.last.map_or(0, |last| last.term) };
         let entry =
             Entry { id, kind: EntryKind::Command, time_ms: end.state.time_ms, payload: command.encode().into() };
-        end.apply(&entry).expect("an encoded command decodes");
-        self.last.entries.push(entry);
+        self.last.push(entry);
     }
 
     /// Writes the log to `dir`, an empty directory. Records keep their offsets, times and producers. No node can use
@@ -193,7 +211,8 @@ impl RestorePlan<'_> {
     /// # Errors
     /// If a file is damaged, or cannot be read or written. `dir` then has a part of the log.
     pub async fn write(self, disk: &Arc<dyn Disk>, dir: &Path) -> Result<RestoreSummary, Error> {
-        let write = |writer: Option<Writer>, chunk: Chunk| {
+        // The first chunk creates the log.
+        let write_chunk = |writer: Option<Writer>, chunk: Chunk| {
             let disk = disk.clone();
             let dir = dir.to_owned();
             blocking(move || {
@@ -209,15 +228,15 @@ impl RestorePlan<'_> {
         let mut writer = None;
         for info in &self.chunks {
             let chunk = info.read(self.target).await?;
-            writer = Some(write(writer, chunk).await?);
+            writer = Some(write_chunk(writer, chunk).await?);
         }
-        write(writer, self.last).await?;
-        Ok(self.restored)
+        write_chunk(writer, self.last).await?;
+        Ok(self.summary)
     }
 }
 
 /// The records that the cluster had at `end`, and that a log from `start` to `end` does not have.
-fn lacking(start: &Checkpoint, end: &Checkpoint) -> Vec<PartitionRange> {
+fn lacking_records(start: &Checkpoint, end: &Checkpoint) -> Vec<PartitionRange> {
     let whole_from: BTreeMap<_, _> = end.missing_records(start).into_iter().collect();
     let lacking =
         PartitionRange::per_partition(&end.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
@@ -230,15 +249,14 @@ fn partition_ends(at: &Checkpoint, name: &str) -> Vec<(PartitionId, u64)> {
     topic.iter().flat_map(|topic| &topic.partitions).map(|it| (it.id, it.next_offset)).collect()
 }
 
-/// The number of the last chunk after which entries are missing.
-fn last_gap(chunks: &[ChunkInfo]) -> Option<usize> {
-    chunks.windows(2).rposition(|pair| pair[0].after.index != pair[1].before.index)
+fn position_before_last_gap(chunks: &[ChunkInfo]) -> Option<usize> {
+    chunks.windows(2).rposition(|pair| pair[0].has_gap_until(&pair[1]))
 }
 
-/// The number of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`,
+/// The position of the first chunk to restore. Earlier chunks have only records that are deleted or relocated at `end`,
 /// or a gap follows them. Reads a few chunks in a binary search.
 async fn first_needed_chunk(target: &Target, chunks: &[ChunkInfo], end: &Checkpoint) -> Result<usize, Error> {
-    let mut low = last_gap(chunks).map_or(0, |before| before + 1);
+    let mut low = position_before_last_gap(chunks).map_or(0, |before| before + 1);
     let mut high = chunks.len();
     while high - low > 1 {
         let middle = low.midpoint(high);

@@ -5,7 +5,7 @@
 
 use crate::chunk::{ChunkBuilder, decode_checkpoint};
 use crate::error::Error;
-use crate::gaps::GapTracker;
+use crate::gaps::{GapTracker, unreported_gaps};
 use crate::manifest::{FinishedBackup, Manifest};
 use crate::offsets::PartitionRange;
 use crate::target::Target;
@@ -43,143 +43,129 @@ pub struct BackupSummary {
 /// The target then has the last finished backup, and the next call continues where this one stopped.
 pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u64)) -> Result<BackupSummary, Error> {
     target.lock().await?;
-    let found = Manifest::read_checked(target).await?;
-    let is_new_target = found.is_none();
-    let manifest = found.unwrap_or_default();
-    let is_first = manifest.finished.is_none();
+    let stored_manifest = Manifest::read_checked(target).await?;
+    let is_new_target = stored_manifest.is_none();
+    let manifest = stored_manifest.unwrap_or_default();
+    let previous_end = BackupEnd::read(target, &manifest).await?;
 
-    let mut last_entry = None;
-    let mut after = Checkpoint::default();
-    if let Some(last) = manifest.chunks.last() {
-        let mut chunk = last.read(target).await?;
-        last_entry = chunk.entries.pop();
-        after = chunk.after;
-    }
-
-    let previous_end = manifest.end();
     let began_ms = clock::wall_ms();
     // Request the backup's last entry again, to verify that the node's log continues the same history.
-    let mut responses = Box::pin(client.backup(previous_end.index.saturating_sub(1)).await?);
-    let ended = || Error::Call(seedlog_client::Error::StreamEnded);
-    let Some(header) = responses.next().await else { return Err(ended()) };
-    let BackupResponse { cluster_id, mut end_index, mut confirmed, .. } = header?;
-    check_cluster(&manifest, target, &cluster_id)?;
-    if end_index < previous_end.index {
-        let backup_end = previous_end.index;
-        return Err(if confirmed { Error::Diverged { backup_end } } else { Error::Behind { backup_end, end_index } });
-    }
+    let mut responses = Box::pin(client.backup(manifest.end().index.saturating_sub(1)).await?);
+    let header = responses.next().await.ok_or(seedlog_client::Error::StreamEnded)??;
+    check_same_cluster(target, &manifest, &header.cluster_id)?;
+    check_log_reaches_backup(&manifest, &header)?;
+    let mut end_index = header.end_index;
+    let mut is_confirmed = header.confirmed;
 
-    let manifest = Manifest { cluster_id, raft_group: RAFT_GROUP, ..manifest };
+    let manifest = Manifest { cluster_id: header.cluster_id, raft_group: RAFT_GROUP, ..manifest };
     if is_new_target {
         // Write the manifest before the first chunk, so that chunks without a manifest always mean that it was lost.
         manifest.write(target).await?;
     }
-    let gaps = unreported_gaps(target, &manifest).await?;
-    let mut writer = BackupWriter {
-        target,
-        manifest,
-        last_entry,
-        chunk: ChunkBuilder::new(after),
-        new_records: 0,
-        new_bytes: 0,
-        gaps,
-        pieces: ReceivedPieces::default(),
-    };
 
+    let mut writer = BackupWriter::open(target, manifest, previous_end).await?;
     while let Some(response) = responses.next().await {
         let response = response?;
+        // A checkpoint can move the end, because the backup also needs the entries that relocate the older records.
         if !response.checkpoint.is_empty() {
             end_index = response.end_index;
-            confirmed = confirmed && response.confirmed;
+            is_confirmed = is_confirmed && response.confirmed;
         }
-        writer.add(response).await?;
-        progress(writer.chunk.after.next_index(), end_index);
+        writer.add_response(response).await?;
+        progress(writer.next_index(), end_index);
     }
-    if writer.chunk.after.next_index() < end_index {
-        return Err(ended());
+    if writer.next_index() < end_index {
+        return Err(Error::Call(seedlog_client::Error::StreamEnded));
     }
-
-    writer.finish(confirmed.then_some(began_ms)).await?;
-    let BackupWriter { manifest, chunk, new_records, new_bytes, gaps, .. } = writer;
-    let (missed_records, missed) = gaps.missed();
-    let topics = chunk.after.state.topics.infos();
-    Ok(BackupSummary {
-        cluster_id: manifest.cluster_id,
-        topics,
-        new_records: new_records + gaps.filled_records,
-        new_bytes,
-        missed_records,
-        missed,
-        is_confirmed: confirmed,
-        is_first,
-    })
+    writer.finish(is_confirmed.then_some(began_ms)).await
 }
 
-/// Finds the gaps that an interrupted backup left, so that this run can report them.
-pub(crate) async fn unreported_gaps(target: &Target, manifest: &Manifest) -> Result<GapTracker, Error> {
-    let last_finished = manifest.finished.map_or(0, |finished| finished.chunks.saturating_sub(1));
-    let chunks = &manifest.chunks[last_finished..];
-    let before_first_gap = chunks.windows(2).position(|pair| pair[0].after.index != pair[1].before.index);
-    let Some(before_first_gap) = before_first_gap else { return Ok(GapTracker::default()) };
-
-    let mut gaps = GapTracker::default();
-    let mut gap_start = None;
-    for info in &chunks[before_first_gap..] {
-        let chunk = info.read(target).await?;
-        if let Some(gap_start) = gap_start.filter(|gap_start| *gap_start != chunk.before) {
-            gaps.add(&gap_start, &chunk.before);
-        }
-        for (_, outcome) in chunk.outcomes() {
-            gaps.fill(&outcome);
-        }
-        gap_start = Some(chunk.after);
-    }
-
-    // These records are not new in this run.
-    gaps.filled_records = 0;
-    Ok(gaps)
-}
-
-fn check_cluster(manifest: &Manifest, target: &Target, cluster_id: &str) -> Result<(), Error> {
-    if cluster_id.chars().all(|digit| digit == '0') {
+fn check_same_cluster(target: &Target, manifest: &Manifest, node_cluster_id: &str) -> Result<(), Error> {
+    // A node has the cluster id 0 until it joins a cluster, and a new manifest has none.
+    if node_cluster_id.chars().all(|digit| digit == '0') {
         return Err(Error::NoCluster);
     }
-    if manifest.cluster_id.is_empty() || manifest.cluster_id == cluster_id {
+    if manifest.cluster_id.is_empty() || manifest.cluster_id == node_cluster_id {
         return Ok(());
     }
     let found = manifest.cluster_id.clone();
-    let cluster = cluster_id.to_owned();
-    Err(Error::OtherCluster { target: target.to_string(), found, cluster })
+    Err(Error::OtherCluster { target: target.to_string(), found, cluster: node_cluster_id.to_owned() })
+}
+
+/// If a leader has confirmed the end of a log that is shorter than the backup, the cluster has lost entries. Without a
+/// confirmation, the node may merely lag.
+fn check_log_reaches_backup(manifest: &Manifest, header: &BackupResponse) -> Result<(), Error> {
+    let backup_end = manifest.end().index;
+    if header.end_index >= backup_end {
+        Ok(())
+    } else if header.confirmed {
+        Err(Error::Diverged { backup_end })
+    } else {
+        Err(Error::Behind { backup_end, end_index: header.end_index })
+    }
+}
+
+/// The end of the chunks that a target already has.
+#[derive(Default)]
+struct BackupEnd {
+    checkpoint: Checkpoint,
+    /// `None` if there is no chunk, or the last one has only its checkpoint.
+    last_entry: Option<Entry>,
+}
+
+impl BackupEnd {
+    async fn read(target: &Target, manifest: &Manifest) -> Result<BackupEnd, Error> {
+        let Some(last_chunk) = manifest.chunks.last() else { return Ok(BackupEnd::default()) };
+        let mut chunk = last_chunk.read(target).await?;
+        Ok(BackupEnd { last_entry: chunk.entries.pop(), checkpoint: chunk.after })
+    }
 }
 
 /// Collects the node's responses into chunks, and writes them to the target.
 struct BackupWriter<'a> {
     target: &'a mut Target,
     manifest: Manifest,
-    /// The last entry of the previous backup, unless that backup ends with a checkpoint. Comparing only its id is not
-    /// enough, because a node whose data directory was rolled back reuses terms and indexes.
-    last_entry: Option<Entry>,
+    /// The last entry of the previous backup, until the node has sent it again.
+    previous_last_entry: Option<Entry>,
+    /// The entries that are not written yet.
     chunk: ChunkBuilder,
     new_records: u64,
     new_bytes: u64,
     gaps: GapTracker,
-    pieces: ReceivedPieces,
+    checkpoint_pieces: ReceivedPieces,
 }
 
-impl BackupWriter<'_> {
-    async fn add(&mut self, response: BackupResponse) -> Result<(), Error> {
-        let damaged = |what: &str| Error::Log { what: what.to_owned() };
+impl<'a> BackupWriter<'a> {
+    async fn open(target: &'a mut Target, manifest: Manifest, end: BackupEnd) -> Result<BackupWriter<'a>, Error> {
+        let gaps = unreported_gaps(target, &manifest).await?;
+        Ok(BackupWriter {
+            target,
+            manifest,
+            previous_last_entry: end.last_entry,
+            chunk: ChunkBuilder::new(end.checkpoint),
+            new_records: 0,
+            new_bytes: 0,
+            gaps,
+            checkpoint_pieces: ReceivedPieces::default(),
+        })
+    }
+
+    fn next_index(&self) -> u64 {
+        self.chunk.after.next_index()
+    }
+
+    async fn add_response(&mut self, response: BackupResponse) -> Result<(), Error> {
         if !response.checkpoint.is_empty() {
-            let piece = CheckedBytes::received(response.checkpoint, response.checkpoint_crc);
-            let piece = piece.ok_or_else(|| damaged("a checkpoint was damaged in transit"))?;
-            let Some(checkpoint) = self.pieces.add(&piece).map_err(|bad| damaged(&bad.to_string()))? else {
-                return Ok(());
+            let Some(piece) = CheckedBytes::received(response.checkpoint, response.checkpoint_crc) else {
+                return Err(bad_log("a checkpoint was damaged in transit"));
             };
-            let start = decode_checkpoint(&checkpoint).map_err(|what| Error::Log { what })?;
-            self.continue_from(start).await?;
+            // Entries follow only the last piece.
+            let Some(checkpoint) = self.checkpoint_pieces.add(&piece).map_err(bad_log)? else { return Ok(()) };
+            let log_start = decode_checkpoint(&checkpoint).map_err(bad_log)?;
+            self.continue_from(log_start).await?;
         }
 
-        for entry in take_frames(response.frames).map_err(damaged)? {
+        for entry in take_frames(response.frames).map_err(bad_log)? {
             self.add_entry(entry)?;
         }
 
@@ -190,44 +176,52 @@ impl BackupWriter<'_> {
         Ok(())
     }
 
-    /// The node's log begins at `start`. If the backup ends earlier, records the gap and begins a new chunk.
-    async fn continue_from(&mut self, start: Checkpoint) -> Result<(), Error> {
-        self.last_entry = None;
-        if start == self.chunk.after {
+    /// Continues where the node's log begins. If the backup ends earlier, records the gap and begins a new chunk.
+    async fn continue_from(&mut self, log_start: Checkpoint) -> Result<(), Error> {
+        self.previous_last_entry = None;
+        if log_start == self.chunk.after {
             return Ok(());
         }
         self.flush_chunk().await?;
 
-        let end = self.manifest.end();
-        let is_later = start.next_index() > end.index
-            && start.state.appended_records >= end.records
-            && start.state.time_ms >= end.time_ms;
+        // Within one history, the index, the number of appended records and the append time never decrease.
+        let backup_end = self.manifest.end();
+        let is_later = log_start.next_index() > backup_end.index
+            && log_start.state.appended_records >= backup_end.records
+            && log_start.state.time_ms >= backup_end.time_ms;
         if !is_later {
-            return Err(Error::Diverged { backup_end: end.index });
+            return Err(Error::Diverged { backup_end: backup_end.index });
         }
 
-        self.gaps.add(&self.chunk.after, &start);
-        self.chunk = ChunkBuilder::new(start);
+        self.gaps.add(&self.chunk.after, &log_start);
+        self.chunk = ChunkBuilder::new(log_start);
         Ok(())
     }
 
     fn add_entry(&mut self, entry: Entry) -> Result<(), Error> {
         if self.chunk.after.last.is_some_and(|last| last.index == entry.id.index) {
-            let is_same = match self.last_entry.take() {
-                Some(last) => last == entry,
-                None => self.chunk.after.last == Some(entry.id) && entry.time_ms == self.chunk.after.state.time_ms,
-            };
-            return if is_same { Ok(()) } else { Err(Error::Diverged { backup_end: self.manifest.end().index }) };
+            return self.check_repeated_entry(&entry);
         }
-
-        let outcome = self.chunk.add(entry).map_err(|what| Error::Log { what })?;
+        let outcome = self.chunk.add(entry).map_err(bad_log)?;
         self.gaps.fill(&outcome);
         Ok(())
     }
 
-    /// Writes the chunk if it has anything new, and begins the next one.
+    /// Checks that the node has the same entry as the backup at its last index. Comparing only the id is not enough,
+    /// because a node whose data directory was rolled back reuses terms and indexes.
+    fn check_repeated_entry(&mut self, entry: &Entry) -> Result<(), Error> {
+        let is_same = match self.previous_last_entry.take() {
+            Some(last_entry) => last_entry == *entry,
+            // The backup ends with a checkpoint, which has only the id and the time of the entry.
+            None => self.chunk.after.last == Some(entry.id) && entry.time_ms == self.chunk.after.state.time_ms,
+        };
+        if is_same { Ok(()) } else { Err(Error::Diverged { backup_end: self.manifest.end().index }) }
+    }
+
+    /// Writes the chunk if it has anything new, and begins the next one. The caller writes the manifest afterwards, so
+    /// that it never lists a missing file.
     async fn flush_chunk(&mut self) -> Result<(), Error> {
-        if self.chunk.after.next_index() == self.manifest.end().index {
+        if self.next_index() == self.manifest.end().index {
             return Ok(());
         }
 
@@ -243,11 +237,28 @@ impl BackupWriter<'_> {
 
     /// Writes the last chunk, and marks the backup as finished. It includes all records acknowledged before
     /// `confirmed_ms`. If that is `None`, the backup can be restored, but its recorded time does not advance.
-    async fn finish(&mut self, confirmed_ms: Option<u64>) -> Result<(), Error> {
+    async fn finish(mut self, confirmed_ms: Option<u64>) -> Result<BackupSummary, Error> {
         self.flush_chunk().await?;
-        let before_ms = self.manifest.finished.map_or(self.manifest.end().time_ms, |before| before.time_ms);
-        let time_ms = confirmed_ms.unwrap_or(before_ms);
+        let previous_backup = self.manifest.finished;
+        let previous_ms = previous_backup.map_or(self.manifest.end().time_ms, |previous| previous.time_ms);
+        let time_ms = confirmed_ms.unwrap_or(previous_ms);
         self.manifest.finished = Some(FinishedBackup { chunks: self.manifest.chunks.len(), time_ms });
-        self.manifest.write(self.target).await
+        self.manifest.write(self.target).await?;
+
+        let (missed_records, missed) = self.gaps.missed();
+        Ok(BackupSummary {
+            cluster_id: self.manifest.cluster_id,
+            topics: self.chunk.after.state.topics.infos(),
+            new_records: self.new_records + self.gaps.filled_records,
+            new_bytes: self.new_bytes,
+            missed_records,
+            missed,
+            is_confirmed: confirmed_ms.is_some(),
+            is_first: previous_backup.is_none(),
+        })
     }
+}
+
+fn bad_log(what: impl ToString) -> Error {
+    Error::Log { what: what.to_string() }
 }

@@ -4,13 +4,13 @@
 //! gap, the search fails unless it can show that nothing relevant happened there.
 
 use crate::chunk::Chunk;
-use crate::error::Error;
+use crate::error::{Error, WhyNotCovered};
 use crate::manifest::ChunkInfo;
 use crate::offsets::next_offset;
 use crate::target::Target;
 use seedlog_runtime::clock::format_timestamp;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{Entry, EntryKind};
+use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use seedlog_state::topics::{PartitionId, TopicInfo, Topics};
 use seedlog_state::{Command, Outcome};
 use std::fmt;
@@ -35,9 +35,15 @@ pub enum RestorePoint {
     Deletion(String),
 }
 
+/// The chunk with which a restored log ends, without the entries after the restore point.
+pub(crate) struct LastChunk {
+    /// Its position in the manifest.
+    pub position: usize,
+    pub chunk: Chunk,
+}
+
 impl RestorePoint {
-    /// The number of the last chunk to restore, and this chunk without its later entries.
-    pub(crate) async fn find(&self, target: &Target, chunks: &[ChunkInfo]) -> Result<(usize, Chunk), Error> {
+    pub(crate) async fn find(&self, target: &Target, chunks: &[ChunkInfo]) -> Result<LastChunk, Error> {
         match self {
             RestorePoint::Offset { topic, partition, offset } => {
                 self.find_offset(target, chunks, topic, *partition, *offset).await
@@ -47,121 +53,106 @@ impl RestorePoint {
         }
     }
 
+    /// Searches backwards: first for the newest topic of this name, and then for the chunk that has the offset.
     async fn find_offset(
         &self,
         target: &Target,
         chunks: &[ChunkInfo],
         name: &str,
-        number: Option<u32>,
+        partition: Option<u32>,
         offset: u64,
-    ) -> Result<(usize, Chunk), Error> {
-        // The id of the partition, and its next offset before the chunk that was read last.
-        let mut found = None;
-        let mut later = 0;
-        for (at, info) in chunks.iter().enumerate().rev() {
+    ) -> Result<LastChunk, Error> {
+        let mut partition_id = None;
+        // The partition's offset at the start of the following chunk.
+        let mut following_offset = 0;
+        for (position, info) in chunks.iter().enumerate().rev() {
             let mut chunk = info.read(target).await?;
-            if found.is_none()
+            if partition_id.is_none()
                 && let Some(topic) = newest_topic(&chunk, name)
             {
-                found = Some(resolve_partition(&topic, number, offset).map_err(|why| self.not_covered(why))?);
+                partition_id = Some(resolve_partition(&topic, partition, offset).map_err(|why| self.not_covered(why))?);
             }
 
-            let Some(id) = found else { continue };
-            let start = next_offset(&chunk.before.state, id);
-            if start < offset {
-                cut_at_offset(&mut chunk, id, offset, later).map_err(|why| self.not_covered(why))?;
-                return Ok((at, chunk));
+            let Some(id) = partition_id else { continue };
+            let start_offset = next_offset(&chunk.before.state, id);
+            if start_offset < offset {
+                cut_at_offset(&mut chunk, id, offset, following_offset).map_err(|why| self.not_covered(why))?;
+                return Ok(LastChunk { position, chunk });
             }
-            later = start;
+            following_offset = start_offset;
         }
-        Err(self.not_covered(match found {
-            Some(_) => format!("it begins at offset {later}"),
-            None => "it has no such topic; `seedlog backup verify` lists the topics".to_owned(),
+        Err(self.not_covered(match partition_id {
+            Some(_) => WhyNotCovered::BeginsAtOffset(following_offset),
+            None => WhyNotCovered::UnknownTopic,
         }))
     }
 
-    async fn find_time(&self, target: &Target, chunks: &[ChunkInfo], time_ms: u64) -> Result<(usize, Chunk), Error> {
-        let Some(at) = chunks.iter().rposition(|chunk| chunk.before.time_ms < time_ms) else {
+    async fn find_time(&self, target: &Target, chunks: &[ChunkInfo], time_ms: u64) -> Result<LastChunk, Error> {
+        let Some(position) = chunks.iter().rposition(|chunk| chunk.before.time_ms < time_ms) else {
             let start_ms = chunks.first().map_or(0, |first| first.before.time_ms);
-            return Err(self.not_covered(format!("it begins at {}", format_timestamp(start_ms))));
+            return Err(self.not_covered(WhyNotCovered::BeginsAtTime { time_ms: start_ms }));
         };
 
-        let end = chunks[at].after;
-        if let Some(later) = chunks.get(at + 1).map(|later| later.before)
-            && end.time_ms < time_ms
-            && later.records > end.records
+        // If the chunk ends before the time, a gap after it must hide neither records nor other changes.
+        let info = &chunks[position];
+        let following = chunks.get(position + 1);
+        let from_ms = info.after.time_ms;
+        if let Some(following) = following
+            && from_ms < time_ms
+            && following.before.records > info.after.records
         {
-            let lacking = later.records - end.records;
-            let from = format_timestamp(end.time_ms);
-            let to = format_timestamp(later.time_ms);
-            return Err(self.not_covered(format!("it lacks {lacking} records from between {from} and {to}")));
+            let count = following.before.records - info.after.records;
+            let to_ms = following.before.time_ms;
+            return Err(self.not_covered(WhyNotCovered::RecordsInGap { count, from_ms, to_ms }));
         }
 
-        let mut chunk = chunks[at].read(target).await?;
-        if let Some(later) = chunks.get(at + 1).filter(|later| later.before.index > end.index)
-            && end.time_ms + 1 < time_ms
-            && hides_a_change(&chunk.after, &later.read(target).await?.before)
+        let mut chunk = info.read(target).await?;
+        if let Some(following) = following
+            && info.has_gap_until(following)
+            && from_ms + 1 < time_ms
+            && hides_a_change(&chunk.after, &following.read(target).await?.before)
         {
-            let from = format_timestamp(end.time_ms);
-            let to = format_timestamp(later.before.time_ms);
-            return Err(self.not_covered(format!(
-                "it lacks topic or group changes from between {from} and {to}; --until-offset restores the \
-                 records without them"
-            )));
+            return Err(self.not_covered(WhyNotCovered::ChangesInGap { from_ms, to_ms: following.before.time_ms }));
         }
 
         chunk.end_before(|checkpoint| checkpoint.state.time_ms >= time_ms);
-        // Drop trailing time counts. They have no append time of their own, so they may date from after the restore
-        // point, and would make the restored records appear older.
-        let is_count = |entry: &&Entry| {
-            entry.kind == EntryKind::Command && matches!(Command::decode(&entry.payload), Ok(Command::CountTime { .. }))
-        };
-        let trailing_counts = chunk.entries.iter().rev().take_while(is_count);
-        if let Some(first) = trailing_counts.last().map(|entry| entry.id) {
-            chunk.end_before(|checkpoint| checkpoint.last == Some(first));
-        }
-        Ok((at, chunk))
+        remove_trailing_time_counts(&mut chunk);
+        Ok(LastChunk { position, chunk })
     }
 
     /// Finds the last deletion of the topic `name`. A restore to a time is no substitute, because the topic's last
     /// records may have the same append time as the deletion.
-    async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<(usize, Chunk), Error> {
-        // The topics at the start of the chunk that was read last.
-        let mut later: Option<Arc<Topics>> = None;
-        for (at, info) in chunks.iter().enumerate().rev() {
+    async fn find_deletion(&self, target: &Target, chunks: &[ChunkInfo], name: &str) -> Result<LastChunk, Error> {
+        // The topics at the start of the following chunk. After a gap, they can differ from those at this one's end.
+        let mut following_topics: Option<Arc<Topics>> = None;
+        for (position, info) in chunks.iter().enumerate().rev() {
             let mut chunk = info.read(target).await?;
-            let id = chunk.after.state.topics.find(name);
-            if id.is_some() && later.as_ref().is_some_and(|later| later.find(name) != id) {
-                // The deletion lies in the gap after this chunk.
-                return match chunks[at + 1].before.records - info.after.records {
-                    0 => Ok((at, chunk)),
-                    lacking => Err(self.not_covered(format!(
-                        "it lacks the deletion and {lacking} records from that time; --until-offset restores earlier ones"
-                    ))),
-                };
+            if let Some(following_topics) = &following_topics {
+                let topics = &chunk.after.state.topics;
+                let id = topics.find(name);
+                if id.is_some() && following_topics.find(name) != id {
+                    // The deletion lies in the gap after this chunk.
+                    return match chunks[position + 1].before.records - info.after.records {
+                        0 => Ok(LastChunk { position, chunk }),
+                        records => Err(self.not_covered(WhyNotCovered::DeletionInGap { records })),
+                    };
+                }
+                if id.is_none() && hides_a_deletion(topics, following_topics) {
+                    return Err(self.not_covered(WhyNotCovered::TopicInGap));
+                }
             }
 
-            if id.is_none() && later.is_some_and(|later| hides_a_deletion(&chunk.after.state.topics, &later)) {
-                let why = "it lacks a topic that was created and deleted later, maybe with this name; --until-offset \
-                           restores an earlier topic";
-                return Err(self.not_covered(why.to_owned()));
-            }
-
-            later = Some(chunk.before.state.topics.clone());
-            let deletions = chunk.outcomes().filter(|(entry, outcome)| {
-                matches!(outcome, Outcome::Topic(topic) if topic.name == name)
-                    && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))
-            });
-            if let Some(deletion) = deletions.last().map(|(entry, _)| entry.id) {
+            if let Some(deletion) = last_deletion(&chunk, name) {
                 chunk.end_before(|checkpoint| checkpoint.last == Some(deletion));
-                return Ok((at, chunk));
+                return Ok(LastChunk { position, chunk });
             }
+            following_topics = Some(chunk.before.state.topics.clone());
         }
-        Err(self.not_covered("it has no such deletion; take one more backup if the deletion is new".to_owned()))
+        Err(self.not_covered(WhyNotCovered::UnknownDeletion))
     }
 
-    pub(crate) fn not_covered(&self, why: String) -> Error {
-        Error::NotCovered { until: self.to_string(), why }
+    pub(crate) fn not_covered(&self, why: WhyNotCovered) -> Error {
+        Error::NotCovered { until: self.to_string(), why: why.to_string() }
     }
 }
 
@@ -176,6 +167,27 @@ impl fmt::Display for RestorePoint {
             RestorePoint::Time(time_ms) => write!(f, "before {}", format_timestamp(*time_ms)),
         }
     }
+}
+
+/// Time counts have no append time of their own. So those at the end may date from after the restore point, and would
+/// make the restored records appear older.
+fn remove_trailing_time_counts(chunk: &mut Chunk) {
+    let is_time_count = |entry: &&Entry| {
+        entry.kind == EntryKind::Command && matches!(Command::decode(&entry.payload), Ok(Command::CountTime { .. }))
+    };
+    let first_trailing = chunk.entries.iter().rev().take_while(is_time_count).last().map(|entry| entry.id);
+    if let Some(id) = first_trailing {
+        chunk.end_before(|checkpoint| checkpoint.last == Some(id));
+    }
+}
+
+/// The last entry of the chunk that deletes a topic of this name.
+fn last_deletion(chunk: &Chunk, name: &str) -> Option<EntryId> {
+    let deletions = chunk.outcomes().filter(|(entry, outcome)| {
+        matches!(outcome, Outcome::Topic(topic) if topic.name == name)
+            && matches!(Command::decode(&entry.payload), Ok(Command::DeleteTopic { .. }))
+    });
+    deletions.last().map(|(entry, _)| entry.id)
 }
 
 /// Whether partitions were created and deleted again in the gap between two chunks.
@@ -206,41 +218,36 @@ fn newest_topic(chunk: &Chunk, name: &str) -> Option<TopicInfo> {
 }
 
 /// The id of the partition, if the partition has reached `offset`.
-fn resolve_partition(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result<PartitionId, String> {
+fn resolve_partition(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Result<PartitionId, WhyNotCovered> {
     let count = topic.partitions.len();
     if number.is_none() && count > 1 {
-        return Err(format!("the topic has {count} partitions: name one of them with --partition"));
+        return Err(WhyNotCovered::PartitionRequired { count });
     }
     match topic.partitions.get(number.unwrap_or(0) as usize) {
-        None => Err(format!("the last partition of the topic is {}", count - 1)),
-        Some(partition) if offset > partition.next_offset => {
-            Err(format!("it ends at offset {}", partition.next_offset))
-        }
-        Some(_) if offset == 0 => Err("that partition would have no records".to_owned()),
+        None => Err(WhyNotCovered::UnknownPartition { last: count - 1 }),
+        Some(partition) if offset > partition.next_offset => Err(WhyNotCovered::EndsAtOffset(partition.next_offset)),
+        Some(_) if offset == 0 => Err(WhyNotCovered::EmptyPartition),
         Some(partition) => Ok(partition.id),
     }
 }
 
-/// Ends the chunk with the record before `offset`. `later` is the offset with which the next chunk begins.
-fn cut_at_offset(chunk: &mut Chunk, id: PartitionId, offset: u64, later: u64) -> Result<(), String> {
-    // The offsets of the last entry that stays.
-    let mut last = 0..next_offset(&chunk.before.state, id);
+/// Ends the chunk with the record before `offset`. The following chunk begins at `following_offset`.
+fn cut_at_offset(chunk: &mut Chunk, id: PartitionId, offset: u64, following_offset: u64) -> Result<(), WhyNotCovered> {
+    // The offsets that the last remaining entry adds to the partition.
+    let mut batch = 0..next_offset(&chunk.before.state, id);
     chunk.end_before(|checkpoint| {
-        let is_past = last.end >= offset;
+        let is_past = batch.end >= offset;
         if !is_past {
-            last = last.end..next_offset(&checkpoint.state, id);
+            batch = batch.end..next_offset(&checkpoint.state, id);
         }
         is_past
     });
-    if last.end < offset {
-        Err(format!("it lacks the records {}..{later}", last.end))
-    } else if chunk.after.state.topics.partition(id).is_some_and(|partition| partition.first_offset == last.end) {
-        Err(format!("a mirror skipped the offsets {last:?}"))
-    } else if last.end > offset {
-        Err(format!(
-            "the records {last:?} are one batch, which is restored whole or not at all; offset {} includes it",
-            last.end
-        ))
+    if batch.end < offset {
+        Err(WhyNotCovered::OffsetsInGap(batch.end..following_offset))
+    } else if chunk.after.state.topics.partition(id).is_some_and(|partition| partition.first_offset == batch.end) {
+        Err(WhyNotCovered::SkippedByMirror(batch))
+    } else if batch.end > offset {
+        Err(WhyNotCovered::InsideBatch { batch })
     } else {
         Ok(())
     }
