@@ -41,6 +41,10 @@ impl Identity {
         self.member.node_id
     }
 
+    pub fn with_next_incarnation(&self) -> Identity {
+        self.with_incarnation_above(self.incarnation)
+    }
+
     /// A new identity whose incarnation is higher than this one's and than `incarnation`.
     pub fn with_incarnation_above(&self, incarnation: u64) -> Identity {
         Identity { incarnation: self.incarnation.max(incarnation).saturating_add(1), ..self.clone() }

@@ -59,7 +59,7 @@ impl GossipTask {
 
     pub(crate) fn receive(&mut self, bytes: &[u8], from: SocketAddr) {
         self.counters.lock().received += 1;
-        let received = match Packet::decode(bytes) {
+        let handled = match Packet::decode(bytes) {
             Ok(Packet::Foca(payload)) => self.receive_foca(payload, from),
             Ok(Packet::Hello { nonce }) => {
                 let identity = self.foca.identity().clone();
@@ -82,7 +82,7 @@ impl GossipTask {
             Err(undecodable) => Err(undecodable),
         };
 
-        if let Err(undecodable) = received {
+        if let Err(undecodable) = handled {
             tracing::debug!(%from, bytes = bytes.len(), %undecodable, "gossip dropped a datagram");
             match undecodable {
                 PacketDecodeError::Foreign { .. } => self.counters.lock().foreign += 1,
@@ -110,7 +110,7 @@ impl GossipTask {
         }
 
         let me = self.foca.identity().clone();
-        let newer = self.superseding_incarnation(&header.src);
+        let superseding_incarnation = self.superseding_incarnation(&header.src);
         match self.foca.handle_data(payload, &mut self.outbox) {
             Ok(()) => {}
             // An echo of this node's own data: its old address was listed as dead, and it has this address again.
@@ -125,7 +125,7 @@ impl GossipTask {
             Err(error) => tracing::warn!(%from, %error, "gossip could not handle a datagram"),
         }
 
-        if let Some(incarnation) = newer {
+        if let Some(incarnation) = superseding_incarnation {
             // The sender's clock was set back before its restart. It takes a higher incarnation when told, and is
             // ignored until then.
             self.send(from, &Packet::NewerIncarnation { node_id: header.src.node_id(), incarnation });
@@ -160,7 +160,7 @@ impl GossipTask {
 
         let me = &self.foca.identity().member;
         if identity.member.gossip_addr == me.gossip_addr {
-            return; // It is us, under a name or another address of ours.
+            return; // This node has responded itself, under a name or another of its addresses.
         }
         if identity.node_id() == me.node_id {
             return self.handle_copy_response(identity.member.gossip_addr, clock::now());

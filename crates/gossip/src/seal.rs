@@ -49,6 +49,7 @@ type SessionId = [u8; 12];
 type SessionPrefix = [u8; 8];
 
 pub struct DatagramCipher {
+    /// One for each key. The first encrypts, and all may decrypt.
     ciphers: Vec<XChaCha20Poly1305>,
     rng: ChaCha12Rng,
     session: SessionId,
@@ -86,7 +87,7 @@ pub enum DatagramRejection {
 impl DatagramCipher {
     pub fn new(keys: &Keys, mut rng: ChaCha12Rng) -> DatagramCipher {
         let session = rng.random();
-        let mut seal = DatagramCipher {
+        let mut cipher = DatagramCipher {
             ciphers: Vec::new(),
             rng,
             session,
@@ -94,8 +95,8 @@ impl DatagramCipher {
             receivers: BTreeMap::new(),
             replay_windows: BTreeMap::new(),
         };
-        seal.set_keys(keys);
-        seal
+        cipher.set_keys(keys);
+        cipher
     }
 
     /// Replaces the keys. The session and its numbering continue, so that no nonce repeats if an old key is restored.
@@ -153,7 +154,7 @@ impl DatagramCipher {
         if self.ciphers.is_empty() {
             return Ok(OpenedDatagram::Packet(datagram.to_vec()));
         }
-        if datagram.first() != Some(&SEALED_VERSION) || datagram.len() < HEAD_BYTES + TAG_BYTES {
+        if !is_sealed(datagram) {
             return Err(DatagramRejection::Foreign);
         }
 
@@ -165,14 +166,15 @@ impl DatagramCipher {
 
         let sender: SessionId = head[SENDER].try_into().expect("the length fits");
         let number = u32::from_le_bytes(head[NUMBER].try_into().expect("the length fits"));
-        let is_for_me = |session: &SessionId| head[RECEIVER] == session_prefix(session);
-        if is_for_me(&self.session)
+        let is_sealed_for = |session: &SessionId| head[RECEIVER] == session_prefix(session);
+        // Forgetting a sender within a session would let its datagrams be replayed, so the limit ends the session.
+        if is_sealed_for(&self.session)
             && self.replay_windows.len() >= TRACKED_PEERS_MAX
             && !self.replay_windows.contains_key(&sender)
         {
             self.begin_session();
         }
-        if !is_for_me(&self.session) {
+        if !is_sealed_for(&self.session) {
             let response = self.seal_for(session_prefix(&sender), &Packet::ResendRequest { number }.encode());
             return Ok(OpenedDatagram::Respond(vec![(from, response)]));
         }
@@ -204,6 +206,10 @@ impl DatagramCipher {
     }
 }
 
+fn is_sealed(datagram: &[u8]) -> bool {
+    datagram.first() == Some(&SEALED_VERSION) && datagram.len() >= HEAD_BYTES + TAG_BYTES
+}
+
 fn session_prefix(session: &SessionId) -> SessionPrefix {
     *session.first_chunk().expect("the length fits")
 }
@@ -214,8 +220,7 @@ fn nonce(head: &[u8]) -> XNonce {
 
 /// The nonce of a sealed datagram, with which the simulation checks that none repeats.
 pub fn nonce_of(datagram: &[u8]) -> Option<[u8; 24]> {
-    let is_sealed = datagram.first() == Some(&SEALED_VERSION) && datagram.len() >= HEAD_BYTES + TAG_BYTES;
-    is_sealed.then(|| datagram[NONCE].try_into().expect("the length fits"))
+    is_sealed(datagram).then(|| datagram[NONCE].try_into().expect("the length fits"))
 }
 
 #[cfg(test)]

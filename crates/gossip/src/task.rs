@@ -43,6 +43,7 @@ pub enum Command {
     /// Changes what this node advertises about itself.
     Change(Box<dyn FnOnce(&mut Member) + Send>),
     Leave,
+    /// Dropping the last handle has the same effect.
     Stop,
 }
 
@@ -54,12 +55,12 @@ pub(crate) enum Timer {
 /// A join address and the addresses to which it resolves.
 struct JoinLookup {
     address: String,
-    found: Result<Vec<SocketAddr>, String>,
+    /// The error is the text for [`Contact::error`].
+    resolved: Result<Vec<SocketAddr>, String>,
 }
 
 enum TaskEvent {
-    /// None: the last handle was dropped.
-    Command(Option<Command>),
+    Command(Command),
     JoinLookup(JoinLookup),
     NewKeys,
     Datagram(reader::Datagram),
@@ -81,7 +82,7 @@ pub struct GossipTask {
     members_sender: watch::Sender<Arc<Members>>,
     lookup_sender: mpsc::UnboundedSender<JoinLookup>,
     lookup_receiver: Option<mpsc::UnboundedReceiver<JoinLookup>>,
-    rng: ChaCha12Rng,
+    dead_probe_rng: ChaCha12Rng,
     pub(crate) probe_interval: Duration,
     last_renewed_at: Option<Instant>,
     pub(crate) copy_responses: Option<CopyResponses>,
@@ -127,7 +128,7 @@ impl GossipTask {
             members_sender,
             lookup_sender,
             lookup_receiver: Some(lookup_receiver),
-            rng: rng("gossip dead"),
+            dead_probe_rng: rng("gossip dead"),
             probe_interval,
             last_renewed_at: None,
             copy_responses: None,
@@ -137,10 +138,10 @@ impl GossipTask {
     }
 
     pub async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
-        let (to_task, mut datagrams) = mpsc::channel(reader::QUEUED_DATAGRAMS_MAX);
+        let (datagram_sender, mut datagrams) = mpsc::channel(reader::QUEUED_DATAGRAMS_MAX);
         let socket = self.socket.clone();
-        let read = move || reader::read_datagrams(socket.clone(), to_task.clone());
-        let reader = seedlog_runtime::supervisor::spawn_restarting("gossip reader", read);
+        let read = move || reader::read_datagrams(socket.clone(), datagram_sender.clone());
+        let reader_task = seedlog_runtime::supervisor::spawn_restarting("gossip reader", read);
         let mut lookup_receiver = self.lookup_receiver.take().expect("it runs once");
 
         let mut consecutive_datagrams = 0;
@@ -148,7 +149,7 @@ impl GossipTask {
             let due = self.next_due();
             // The order matters: received datagrams are handled before the timers that suspect a silent node.
             let event = seedlog_runtime::select! {
-                command = commands.recv() => TaskEvent::Command(command),
+                command = commands.recv() => TaskEvent::Command(command.unwrap_or(Command::Stop)),
                 Some(lookup) = lookup_receiver.recv() => TaskEvent::JoinLookup(lookup),
                 Ok(()) = self.keys.changed() => TaskEvent::NewKeys,
                 Some(datagram) = datagrams.recv() => TaskEvent::Datagram(datagram),
@@ -157,13 +158,13 @@ impl GossipTask {
 
             consecutive_datagrams = if matches!(event, TaskEvent::Datagram(_)) { consecutive_datagrams + 1 } else { 0 };
             match event {
-                TaskEvent::Command(Some(Command::Change(change))) => self.update_own_member(change),
-                TaskEvent::Command(Some(Command::Leave)) => {
+                TaskEvent::Command(Command::Change(change)) => self.update_own_member(change),
+                TaskEvent::Command(Command::Leave) => {
                     self.announce_leave().await;
                     break;
                 }
-                TaskEvent::Command(Some(Command::Stop) | None) => break,
-                TaskEvent::JoinLookup(JoinLookup { address, found }) => self.contact_join_address(address, found),
+                TaskEvent::Command(Command::Stop) => break,
+                TaskEvent::JoinLookup(lookup) => self.contact_join_address(lookup),
                 TaskEvent::NewKeys => {
                     self.cipher.set_keys(&self.keys.borrow());
                     tracing::info!("reloaded the gossip keys");
@@ -183,14 +184,14 @@ impl GossipTask {
 
         // Free the port before those who wait for the end of this task see it.
         drop(datagrams);
-        let _ = reader.await;
+        let _ = reader_task.await;
         let GossipTask { socket, members_sender, .. } = self;
         drop(socket);
         drop(members_sender);
     }
 
     fn next_due(&self) -> Instant {
-        let timer = self.timers.next_due().expect("the dead are asked for ever");
+        let timer = self.timers.next_due().expect("the timer for dead nodes is always set");
         self.contacts.next_due().map_or(timer, |contact| contact.min(timer))
     }
 
@@ -221,22 +222,22 @@ impl GossipTask {
 
     /// Starts a lookup for each join address that is due. The results arrive as [`TaskEvent::JoinLookup`].
     fn resolve_join_addresses(&mut self, now: Instant) {
-        let alone = self.members.is_alone();
-        let dead = self.members.dead().next().is_some();
+        let is_alone = self.members.is_alone();
+        let has_dead_nodes = self.members.dead().next().is_some();
         let urgency = |address: &str| match &self.members.join[address] {
-            contact if alone || !contact.has_responded() => ContactUrgency::High,
-            _ if dead => ContactUrgency::Low,
+            contact if is_alone || !contact.has_responded() => ContactUrgency::High,
+            _ if has_dead_nodes => ContactUrgency::Low,
             _ => ContactUrgency::None,
         };
 
         for address in self.contacts.take_due_addresses(urgency, now) {
             let lookup_sender = self.lookup_sender.clone();
             seedlog_runtime::spawn(async move {
-                let found = match clock::timeout(RESOLVE_TIMEOUT, seedlog_runtime::resolve(&address)).await {
-                    Ok(found) => found.map_err(|error| error.to_string()),
+                let resolved = match clock::timeout(RESOLVE_TIMEOUT, seedlog_runtime::resolve(&address)).await {
+                    Ok(resolved) => resolved.map_err(|error| error.to_string()),
                     Err(elapsed) => Err(elapsed.to_string()),
                 };
-                let _ = lookup_sender.send(JoinLookup { address, found });
+                let _ = lookup_sender.send(JoinLookup { address, resolved });
             });
         }
     }
@@ -245,7 +246,7 @@ impl GossipTask {
     fn probe_dead_nodes(&mut self, now: Instant) {
         let mut dead: Vec<SocketAddr> = self.members.dead().map(|known| known.member.gossip_addr).collect();
         for _ in 0..DEAD_NODES_PROBED.min(dead.len()) {
-            let addr = dead.swap_remove(self.rng.random_range(0..dead.len()));
+            let addr = dead.swap_remove(self.dead_probe_rng.random_range(0..dead.len()));
             let nonce = self.contacts.register_hello(None, addr);
             self.send(addr, &Packet::Hello { nonce });
         }
@@ -254,21 +255,22 @@ impl GossipTask {
             self.publish();
         }
 
-        let wait = tuning::dead_node_probe_interval(self.probe_interval).mul_f64(self.rng.random_range(0.8..1.2));
+        let jitter: f64 = self.dead_probe_rng.random_range(0.8..1.2);
+        let wait = tuning::dead_node_probe_interval(self.probe_interval).mul_f64(jitter);
         self.timers.add(now + wait, Timer::ProbeDeadNodes);
     }
 
     /// Records the result of resolving a join address, and sends a `Hello` to each of its socket addresses.
-    fn contact_join_address(&mut self, address: String, found: Result<Vec<SocketAddr>, String>) {
+    fn contact_join_address(&mut self, JoinLookup { address, resolved }: JoinLookup) {
         let contact = self.members.join.get_mut(&address).expect("only what is to be joined is resolved");
         let before = contact.clone();
-        match found {
-            Ok(found) => contact.set_resolved_addrs(found, self.socket.local_addr()),
+        match resolved {
+            Ok(addrs) => contact.set_resolved_addrs(addrs, self.socket.local_addr()),
             // Keep the previous addresses, which may still be valid.
             Err(error) => contact.error = Some(error),
         }
 
-        let found: Vec<SocketAddr> = contact.responders.keys().copied().collect();
+        let addrs: Vec<SocketAddr> = contact.responders.keys().copied().collect();
         if *contact != before {
             if let Some(error) = &contact.error {
                 tracing::warn!(%address, %error, "cannot resolve a join address; retrying later");
@@ -276,7 +278,7 @@ impl GossipTask {
             self.publish();
         }
 
-        for addr in found {
+        for addr in addrs {
             let nonce = self.contacts.register_hello(Some(address.clone()), addr);
             self.send(addr, &Packet::Hello { nonce });
         }
@@ -284,7 +286,7 @@ impl GossipTask {
 
     /// Changes this node's data, with a new identity.
     fn update_own_member(&mut self, change: impl FnOnce(&mut Member)) {
-        let mut identity = self.foca.identity().with_incarnation_above(0);
+        let mut identity = self.foca.identity().with_next_incarnation();
         change(&mut identity.member);
         if identity.member != self.members.me {
             self.become_identity(identity);
@@ -322,8 +324,8 @@ impl GossipTask {
             return;
         }
 
-        let last = Identity { leaving: true, ..self.foca.identity().with_incarnation_above(0) };
-        self.become_identity(last);
+        let leaving = Identity { leaving: true, ..self.foca.identity().with_next_incarnation() };
+        self.become_identity(leaving);
         let mut result = self.foca.leave_cluster(&mut self.outbox);
         for _ in 0..LEAVE_REPEATS {
             self.flush().await;
@@ -363,7 +365,7 @@ impl GossipTask {
 
     fn update_members(&mut self) {
         let now = clock::now();
-        let alone = self.members.is_alone();
+        let was_alone = self.members.is_alone();
         let before = self.members.others.clone();
         let seen = self.foca.iter_membership_state().map(|seen| (seen.id(), seen.state() != foca::State::Down));
         let changed = self.members.update_from_foca(seen, now);
@@ -374,7 +376,7 @@ impl GossipTask {
         for known in changed.iter().filter_map(|node_id| self.members.get(*node_id)) {
             news::log_state_change(&self.members, before.get(&known.member.node_id), known);
         }
-        if !alone && self.members.is_alone() {
+        if !was_alone && self.members.is_alone() {
             self.contacts.reset_backoffs(now);
         }
 

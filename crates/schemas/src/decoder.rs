@@ -75,7 +75,7 @@ pub struct Decoder {
     /// A schema can have thousands of subjects, which are too many to check for each record.
     denials: BTreeMap<(RecordPart, u32), DecodeError>,
     fetch_time: Duration,
-    /// By [`RecordPart`].
+    /// The errors of failed requests, by [`RecordPart`].
     failures: [Vec<DecodeError>; 2],
     output_bytes: usize,
     json: Vec<u8>,
@@ -130,34 +130,12 @@ impl Decoder {
         if let Some(denial) = self.denials.get(&(part, id)) {
             return Err(denial.clone());
         }
-        let Some(RegistryView { registry, topic, filter }) = &self.registry else {
-            return Err(DecodeError::transient(
-                "this node has no schema registry: give it the setting schema-registry",
-            ));
-        };
 
-        let failures = &mut self.failures[part as usize];
-        let name = SchemaName { id, subject: part.subject(topic) };
-        let lookup = match registry.cached(&name, filter.as_deref()) {
-            Some(lookup) => lookup,
-            None if self.fetch_time >= FETCH_TIME_MAX => {
-                let what = format!("schema {id} was not requested, because the registry is slow; try again");
-                Err(DecodeError::transient(what))
-            }
-            None if failures.len() >= FAILED_FETCHES_MAX => {
-                let what = format!("schema {id} was not requested, because {FAILED_FETCHES_MAX} others have failed");
-                Err(DecodeError::transient(what))
-            }
-            None => {
-                let started_at = clock::now();
-                let lookup = registry.fetch(&name, filter.as_deref()).inspect_err(|error| failures.push(error.clone()));
-                self.fetch_time += started_at.elapsed();
-                lookup
-            }
-        };
-
-        if let Some(denial) = lookup.as_ref().err().filter(|error| error.is_denied()) {
-            self.denials.insert((part, id), denial.clone());
+        let lookup = self.ask_registry(part, id);
+        if let Err(error) = &lookup
+            && error.is_denied()
+        {
+            self.denials.insert((part, id), error.clone());
         }
         // Other failures are not kept here, because there can be one for each record. The registry caches them.
         let schema = lookup?;
@@ -168,6 +146,33 @@ impl Decoder {
         self.schema_bytes += schema.memory();
         self.schemas.insert((part, id), schema.clone());
         Ok(schema)
+    }
+
+    /// Takes the schema from the registry's cache, or requests it if the budget allows.
+    fn ask_registry(&mut self, part: RecordPart, id: u32) -> SchemaLookup {
+        let Some(RegistryView { registry, topic, filter }) = &self.registry else {
+            let what = "this node has no schema registry: give it the setting schema-registry";
+            return Err(DecodeError::transient(what));
+        };
+        let name = SchemaName { id, subject: part.subject(topic) };
+        if let Some(lookup) = registry.cached(&name, filter.as_deref()) {
+            return lookup;
+        }
+
+        let failures = &mut self.failures[part as usize];
+        if self.fetch_time >= FETCH_TIME_MAX {
+            let what = format!("schema {id} was not requested, because the registry is slow; try again");
+            return Err(DecodeError::transient(what));
+        }
+        if failures.len() >= FAILED_FETCHES_MAX {
+            let what = format!("schema {id} was not requested, because {FAILED_FETCHES_MAX} others have failed");
+            return Err(DecodeError::transient(what));
+        }
+
+        let started_at = clock::now();
+        let lookup = registry.fetch(&name, filter.as_deref()).inspect_err(|error| failures.push(error.clone()));
+        self.fetch_time += started_at.elapsed();
+        lookup
     }
 
     /// The bytes of JSON that this decoder has written.

@@ -71,6 +71,7 @@ pub struct Tracer {
 #[derive(Debug)]
 struct TracerState {
     ids: IdGenerator,
+    /// See [`Ratio::threshold`].
     threshold: u64,
     slow: Duration,
     spans: mpsc::Sender<Vec<Span>>,
@@ -82,12 +83,13 @@ struct TracerState {
 pub struct Call {
     /// The call's own span. Calls to other nodes pass it on.
     pub context: Context,
+    /// 0 if the trace begins with this call.
     parent_id: u64,
     began: Instant,
     /// How long the call had been in progress when it reached this node.
-    age: Duration,
+    age_on_arrival: Duration,
     /// The caller asked the node to wait, so the call is never slow.
-    waits: bool,
+    waits_on_request: bool,
 }
 
 /// A call that is over and that the tracer keeps.
@@ -127,15 +129,15 @@ impl Tracer {
                 (Context { trace_id, span_id: inner.ids.span(), sampled, state: None }, 0)
             }
         };
-        Some(Call { context, parent_id, began, age: Duration::ZERO, waits: false })
+        Some(Call { context, parent_id, began, age_on_arrival: Duration::ZERO, waits_on_request: false })
     }
 
     /// Ends a call, and returns it if it is kept. A forwarded call counts as slow at half the threshold, because it may
     /// still become slow while its response travels back to the forwarding node.
     pub fn end(&self, call: &Call, ended: Instant) -> Option<KeptCall> {
         let inner = self.inner.as_deref()?;
-        let slow = if call.age.is_zero() { inner.slow } else { inner.slow / 2 };
-        let is_slow = !call.waits && call.age + (ended - call.began) >= slow;
+        let slow = if call.age_on_arrival.is_zero() { inner.slow } else { inner.slow / 2 };
+        let is_slow = !call.waits_on_request && call.age_on_arrival + (ended - call.began) >= slow;
         (call.context.sampled || is_slow).then(|| KeptCall { call: call.clone(), ended })
     }
 
@@ -168,17 +170,17 @@ impl Tracer {
 impl Call {
     /// Records that the call had already run for `age` on the node that forwarded it.
     pub fn with_age(self, age: Duration) -> Call {
-        Call { age, ..self }
+        Call { age_on_arrival: age, ..self }
     }
 
     /// Marks the call as one that waits at the caller's request, so that it never counts as slow.
     pub fn waiting(self) -> Call {
-        Call { waits: true, ..self }
+        Call { waits_on_request: true, ..self }
     }
 
     /// For how long the call has been in progress, here and on other nodes.
     pub fn age(&self) -> Duration {
-        self.age + self.began.elapsed()
+        self.age_on_arrival + self.began.elapsed()
     }
 
     pub fn began(&self) -> Instant {

@@ -16,12 +16,12 @@ use prost_types::field_descriptor_proto::Type;
 /// two bytes in the record.
 const OCCURRENCES_MAX: usize = 200_000;
 
-type Written = Result<(), DecodeError>;
+type WriteResult = Result<(), DecodeError>;
 
 /// Writes `bytes`, a message of the type `index`.
-pub fn write_message(types: &Types, index: MessageIndex, bytes: &[u8], out: JsonWriter<'_>) -> Written {
+pub fn write_message(types: &Types, index: MessageIndex, bytes: &[u8], out: JsonWriter<'_>) -> WriteResult {
     let message = Occurrence { position: 0, value: WireValue::Bytes(bytes) };
-    Reader { types, out, occurrences: 0 }.message(index, &[message], 0)
+    MessageConverter { types, out, occurrence_count: 0 }.write_message(index, &[message], 0)
 }
 
 #[derive(Clone, Copy)]
@@ -56,39 +56,43 @@ impl<'a> SplitMessage<'a> {
     }
 }
 
-struct Reader<'a, 'json> {
+struct MessageConverter<'a, 'json> {
     types: &'a Types,
     out: JsonWriter<'json>,
-    occurrences: usize,
+    /// Of all messages in the record so far.
+    occurrence_count: usize,
 }
 
-impl<'a> Reader<'a, '_> {
+impl<'a> MessageConverter<'a, '_> {
     /// Splits a message. If it comes in several `parts`, they are merged.
     fn split(&mut self, message: &MessageType, parts: &[Occurrence<'a>]) -> Result<SplitMessage<'a>, DecodeError> {
-        let mut found = Vec::new();
+        let mut occurrences = Vec::new();
         for part in parts {
             let WireValue::Bytes(bytes) = part.value else { return Err(wrong_type()) };
             let mut input = Input(bytes);
             while !input.is_empty() {
                 let field = read_field(&mut input)?;
-                self.occurrences += 1;
-                if self.occurrences > OCCURRENCES_MAX {
+                self.occurrence_count += 1;
+                if self.occurrence_count > OCCURRENCES_MAX {
                     return Err(DecodeError::new(format!("the record has more than {OCCURRENCES_MAX} fields")));
                 }
-                let position = message.positions.get(&field.number);
-                found.extend(position.map(|position| Occurrence { position: *position, value: field.value }));
+                // A field that the schema does not know is skipped.
+                if let Some(&position) = message.positions.get(&field.number) {
+                    occurrences.push(Occurrence { position, value: field.value });
+                }
             }
         }
-        found.sort_by_key(|it| it.position);
-        Ok(SplitMessage(found))
+        occurrences.sort_by_key(|it| it.position);
+        Ok(SplitMessage(occurrences))
     }
 
-    fn message(&mut self, index: MessageIndex, parts: &[Occurrence<'a>], depth: usize) -> Written {
+    fn write_message(&mut self, index: MessageIndex, parts: &[Occurrence<'a>], depth: usize) -> WriteResult {
         let depth = descend(depth)?;
         let message = &self.types.messages[index];
         let split = self.split(message, parts)?;
 
-        // A schema can define these names differently, so nothing may rely on their fields.
+        // A schema can define these names differently, so nothing may rely on their fields. A timestamp and a
+        // duration normally have the seconds and then the nanoseconds.
         match (message.well_known, &message.fields[..]) {
             (Some(WellKnown::Timestamp), _) => {
                 if let Some(text) = timestamp_text(split.number(0), split.number(1) as i32) {
@@ -98,23 +102,23 @@ impl<'a> Reader<'a, '_> {
             (Some(WellKnown::Duration), _) => {
                 return self.out.value(duration_text(split.number(0), split.number(1) as i32));
             }
-            (Some(WellKnown::Any), _) => return self.any(&split, depth),
-            (Some(WellKnown::Wrapper), [field]) => return self.field(field, &split.0, depth),
+            (Some(WellKnown::Any), _) => return self.write_any(&split, depth),
+            (Some(WellKnown::Wrapper), [field]) => return self.write_field(field, &split.0, depth),
             (Some(WellKnown::Value), fields) => {
                 // The first field is `null_value`.
                 return match split.0.last().filter(|set| set.position > 0) {
-                    Some(set) => self.field(&fields[set.position], split.of_field(set.position), depth),
+                    Some(set) => self.write_field(&fields[set.position], split.of_field(set.position), depth),
                     None => self.out.raw("null"),
                 };
             }
             _ => {}
         }
         self.out.raw("{")?;
-        self.fields(message, &split, depth)?;
+        self.write_fields(message, &split, depth)?;
         self.out.raw("}")
     }
 
-    fn fields(&mut self, message: &MessageType, split: &SplitMessage<'a>, depth: usize) -> Written {
+    fn write_fields(&mut self, message: &MessageType, split: &SplitMessage<'a>, depth: usize) -> WriteResult {
         // A loop over all fields of a wide message would take time without writing anything, so no limit would end it.
         let mut positions: Vec<_> =
             split.0.iter().map(|it| it.position).chain(message.always_shown.iter().copied()).collect();
@@ -124,13 +128,13 @@ impl<'a> Reader<'a, '_> {
             let field = &message.fields[position];
             self.out.separator()?;
             self.out.raw(&field.prefix)?;
-            self.field(field, split.of_field(position), depth)?;
+            self.write_field(field, split.of_field(position), depth)?;
         }
         Ok(())
     }
 
     /// Writes an `Any`. Its content stays in base64 unless the schema or one of its references defines the type.
-    fn any(&mut self, any: &SplitMessage<'a>, depth: usize) -> Written {
+    fn write_any(&mut self, any: &SplitMessage<'a>, depth: usize) -> WriteResult {
         let type_url = any.bytes(0);
         let content = [Occurrence { position: 0, value: WireValue::Bytes(any.bytes(1)) }];
         self.out.raw("{\"@type\":")?;
@@ -141,49 +145,49 @@ impl<'a> Reader<'a, '_> {
         match full_name.and_then(|name| types.message_named(name)) {
             Some(index) if types.messages[index].well_known.is_none() => {
                 let split = self.split(&types.messages[index], &content)?;
-                self.fields(&types.messages[index], &split, depth)?;
+                self.write_fields(&types.messages[index], &split, depth)?;
             }
             index => {
                 self.out.raw(",\"value\":")?;
-                self.single(index.map_or(FieldType::Unknown, FieldType::Message), &content, depth)?;
+                self.write_single(index.map_or(FieldType::Unknown, FieldType::Message), &content, depth)?;
             }
         }
         self.out.raw("}")
     }
 
-    fn field(&mut self, field: &Field, found: &[Occurrence<'a>], depth: usize) -> Written {
+    fn write_field(&mut self, field: &Field, occurrences: &[Occurrence<'a>], depth: usize) -> WriteResult {
         let types = self.types;
         match field.field_type {
-            field_type if !field.is_repeated => self.single(field_type, found, depth),
+            field_type if !field.is_repeated => self.write_single(field_type, occurrences, depth),
             FieldType::Message(index) if types.messages[index].is_map_entry => {
-                self.map(&types.messages[index], found, depth)
+                self.write_map(&types.messages[index], occurrences, depth)
             }
-            field_type => self.list(field_type, found, depth),
+            field_type => self.write_list(field_type, occurrences, depth),
         }
     }
 
-    fn list(&mut self, field_type: FieldType, found: &[Occurrence<'a>], depth: usize) -> Written {
+    fn write_list(&mut self, field_type: FieldType, occurrences: &[Occurrence<'a>], depth: usize) -> WriteResult {
         let wire_type = wire_type_of(field_type);
         self.out.raw("[")?;
-        for occurrence in found {
+        for occurrence in occurrences {
             match occurrence.value {
                 WireValue::Bytes(packed) if wire_type != WireType::LengthDelimited => {
                     let mut input = Input(packed);
                     while !input.is_empty() {
                         self.out.separator()?;
-                        self.scalar(field_type, wire_type.read(&mut input)?)?;
+                        self.write_scalar(field_type, wire_type.read(&mut input)?)?;
                     }
                 }
                 _ => {
                     self.out.separator()?;
-                    self.single(field_type, &[*occurrence], depth)?;
+                    self.write_single(field_type, &[*occurrence], depth)?;
                 }
             }
         }
         self.out.raw("]")
     }
 
-    fn map(&mut self, entry_type: &MessageType, entries: &[Occurrence<'a>], depth: usize) -> Written {
+    fn write_map(&mut self, entry_type: &MessageType, entries: &[Occurrence<'a>], depth: usize) -> WriteResult {
         let [key, value] = &entry_type.fields[..] else { return Err(wrong_type()) };
         let quote = match key.field_type {
             FieldType::Scalar(Type::String) => "",
@@ -197,23 +201,24 @@ impl<'a> Reader<'a, '_> {
             let split = self.split(entry_type, &[*entry])?;
             self.out.separator()?;
             self.out.raw(quote)?;
-            self.single(key.field_type, split.of_field(0), depth)?;
+            self.write_single(key.field_type, split.of_field(0), depth)?;
             self.out.raw(quote)?;
             self.out.raw(":")?;
-            self.single(value.field_type, split.of_field(1), depth)?;
+            self.write_single(value.field_type, split.of_field(1), depth)?;
         }
         self.out.raw("}")
     }
 
     /// Writes a field that is not repeated. The last occurrence counts, and without one the default value.
-    fn single(&mut self, field_type: FieldType, found: &[Occurrence<'a>], depth: usize) -> Written {
+    fn write_single(&mut self, field_type: FieldType, occurrences: &[Occurrence<'a>], depth: usize) -> WriteResult {
         if let FieldType::Message(index) = field_type {
-            return self.message(index, found, depth);
+            return self.write_message(index, occurrences, depth);
         }
-        self.scalar(field_type, found.last().map_or(wire_type_of(field_type).default_value(), |last| last.value))
+        let value = occurrences.last().map_or(wire_type_of(field_type).default_value(), |last| last.value);
+        self.write_scalar(field_type, value)
     }
 
-    fn scalar(&mut self, field_type: FieldType, value: WireValue<'_>) -> Written {
+    fn write_scalar(&mut self, field_type: FieldType, value: WireValue<'_>) -> WriteResult {
         let out = &mut self.out;
         match (field_type, value) {
             (FieldType::Scalar(Type::String), WireValue::Bytes(bytes)) => out.string(bytes),
