@@ -121,7 +121,11 @@ impl ProduceSender {
         self.target.partition = Some(number);
     }
 
-    pub(crate) async fn send_request(&mut self, request: ProduceRequest) -> Result<(), Error> {
+    /// Like [`ProduceSender::send`], with all fields of the request but its topic, partition and bookmarks.
+    ///
+    /// # Errors
+    /// Those of [`ProduceSender::send`].
+    pub async fn send_request(&mut self, request: ProduceRequest) -> Result<(), Error> {
         let mut request =
             ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.apply_to_produce(request) };
         request.bookmarks.clone_from(&self.bookmarks);

@@ -92,7 +92,7 @@ impl Mirror {
         let destination_id = destination.cluster_id;
         let SourceTopics { cluster_id: source_id, topics } = self.source.topics(&self.options).await?;
         if source_id == destination_id {
-            return Err(MirrorError::SameTopicClient { cluster_id: source_id });
+            return Err(MirrorError::SameCluster { cluster_id: source_id });
         }
 
         let mut copies: BTreeMap<_, _> = destination.topics.into_iter().map(|it| (it.name.clone(), it)).collect();

@@ -85,7 +85,7 @@ impl NodeConfig {
             level: FeatureLevel::SUPPORTED,
             founding_level: FeatureLevel::FIRST,
             log: seedlog_log::Config::default(),
-            limits: seedlog_log::state_limits(Budget::current()),
+            limits: crate::state_limits(Budget::current()),
             heartbeat: Duration::from_millis(150),
             bootstrap: true,
             must_be_only_member: false,

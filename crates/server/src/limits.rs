@@ -107,7 +107,7 @@ pub const LIST_PAGE_BYTES: Threshold = Threshold::new(1 << 20, "short_list_pages
 /// The maximum size of a request to join a group, or to commit offsets over gRPC. It equals the limit on the state of
 /// one group, which depends on the node's memory.
 pub fn group_request_bytes_max() -> usize {
-    seedlog_log::state_limits(Budget::current()).one_group_bytes_max()
+    seedlog_raft::state_limits(Budget::current()).one_group_bytes_max()
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use seedlog_api::{ApiError, encode, partition_of_key};
 use seedlog_records::Compression;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
-use seedlog_state::{Command, Outcome};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

@@ -3,7 +3,7 @@
 
 use seedlog_raft::{Node, ReadError};
 use seedlog_runtime::select;
-use seedlog_state::producers::ProducerSequence;
+use seedlog_state::producers::{ProducerSequence, SequenceVerdict};
 use seedlog_state::settings::{TimestampTypes, WriteLimits};
 use seedlog_state::topics::{DEFAULT_PARTITION, Isolation, PartitionId, PartitionState};
 
@@ -63,7 +63,8 @@ impl Partition {
     /// Whether this batch of `count` records repeats one of the producer's recent batches, according to the applied
     /// state.
     pub fn has_appended(&self, producer: ProducerSequence, count: u32) -> bool {
-        matches!(self.node.applied().state.sequences_of(producer.id).check(producer, self.id, count), Ok(Some(_)))
+        let verdict = self.node.applied().state.sequences_of(producer.id).check_sequence(producer, self.id, count);
+        matches!(verdict, SequenceVerdict::Repeated { .. })
     }
 
     /// The partition in the applied state of this node.

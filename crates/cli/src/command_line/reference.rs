@@ -1,6 +1,6 @@
 //! Generates the reference of commands and of node settings from their help texts.
 
-use crate::args;
+use super::{Cli, MANUAL};
 use crate::commands::agent;
 use clap::{Arg, Command, CommandFactory as _};
 use seedlog_reference::{Markdown, code, sentence};
@@ -22,7 +22,7 @@ fn node_settings() {
 
 #[test]
 fn commands() {
-    let mut cli = args::Cli::command().disable_help_subcommand(true).disable_help_flag(true);
+    let mut cli = Cli::command().disable_help_subcommand(true).disable_help_flag(true);
     cli.build();
     // `status` has no options of its own.
     let connection = own_options(cli.find_subcommand("status").unwrap());
@@ -35,7 +35,7 @@ fn commands() {
     page.block("## Connection options");
     add_options(&mut page, &connection);
     page.block("## Exit codes");
-    page.preformatted(args::MANUAL.split_once("Exit codes:\n").unwrap().1);
+    page.preformatted(MANUAL.split_once("Exit codes:\n").unwrap().1);
     for command in subcommands(&cli) {
         add_command(&mut page, command, &connection);
     }

@@ -3,7 +3,7 @@
 use crate::args::size::Size;
 use crate::connect::Connection;
 use crate::connect::survey;
-use crate::failure::{self, Exit, Failure};
+use crate::failure::{self, Exit};
 use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};
 use indicatif::DecimalBytes;

@@ -294,8 +294,8 @@ async fn calls_of_many_tasks_share_one_stream_and_a_refused_one_fails_alone() {
     };
     let offsets: BTreeSet<u64> = join_all((0..100).map(call)).await.into_iter().map(Result::unwrap).collect();
     assert_eq!(offsets, (0..100).collect());
-    let (refused, accepted) =
-        tokio::join!(log_of(&cluster).produce(record(LARGE)), log_of(&cluster).produce(record("a")));
+    let log = log_of(&cluster);
+    let (refused, accepted) = tokio::join!(log.produce(record(LARGE)), log.produce(record("a")));
     assert_eq!((refused.unwrap_err().outcome(), accepted.unwrap().offset), (Outcome::NotWritten, 100));
     let streams: u32 = group.nodes[1..].iter().map(|node| node.seen.streams.load(Relaxed)).sum();
     assert_eq!(streams, 0, "the leader gets all of them");

@@ -122,7 +122,7 @@ async fn no_producer_and_no_tail_moves_on_to_a_new_topic_with_the_same_name() {
     with_topic(async |topic| {
         let producer = topic.producer(ProducerOptions::default());
         producer.send(record("old")).await.unwrap().await.unwrap();
-        let mut one = topic.tail(Start::Earliest);
+        let mut one = topic.only_partition().tail(Start::Earliest);
         let mut all = topic.topic_tail(Start::Earliest);
         assert_eq!(one.next().await.unwrap(), all.next().await.unwrap());
         topic.delete_topic().await.unwrap();
@@ -135,7 +135,7 @@ async fn no_producer_and_no_tail_moves_on_to_a_new_topic_with_the_same_name() {
         }
         assert_eq!(producer.send(record("late")).await.unwrap().await.unwrap_err(), deleted);
         assert_eq!(producer.ended().await, deleted);
-        assert_eq!(topic.offsets().await.unwrap(), 0..3);
+        assert_eq!(topic.only_partition().offsets().await.unwrap(), 0..3);
     })
     .await;
 }

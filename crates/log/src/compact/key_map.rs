@@ -9,7 +9,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 const SLOT_BYTES: usize = 25;
 
 /// How many keys fit into `bytes`. The table has a power of two of slots, and fills seven eighths of them.
-pub(crate) fn capacity(bytes: usize) -> usize {
+pub fn capacity(bytes: usize) -> usize {
     let slots: usize = 1 << (bytes / SLOT_BYTES).max(8).ilog2();
     slots / 8 * 7
 }

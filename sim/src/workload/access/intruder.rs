@@ -152,9 +152,9 @@ pub async fn intrude(client: u32, plan: Plan, world: World, policies: Vec<Policy
 async fn work_as_the_tenant(plan: &Plan, world: &World, place: TopicPartition, node: u32) {
     let (call, record) =
         producer::prepare_single_record(world, place, 0, Produce { client: TENANT, ..Produce::default() });
-    let client = cluster::connect_to_partition(TENANT, plan, place);
-    cluster::record_delivery(world, TENANT, call, client.produce(record).await);
-    if let Ok(record) = client.topic_id(TopicPartition::DEFAULT.topic_id).consume(0).await {
+    let topic = cluster::connect_to_topic(TENANT, plan, place);
+    cluster::record_delivery(world, TENANT, call, topic.partition(place.partition).produce(record).await);
+    if let Ok(record) = topic.topic_id(TopicPartition::DEFAULT.topic_id).partition(place.partition).consume(0).await {
         world.fail("access", format!("client {TENANT} named the id of `default`, and read {record:?}"));
     }
 

@@ -84,7 +84,7 @@ impl Settings {
         config.limits.transaction_timeout_ms_max = self.transaction_timeout_max.value.0.try_into().unwrap_or(u32::MAX);
         config.in_flight_bytes_max = self.budget()?.in_flight_bytes();
         config.log.memory_bytes = self.memory.value.0;
-        config.state_limits = seedlog_log::state_limits(self.budget()?);
+        config.state_limits = seedlog_agent::state_limits(self.budget()?);
         config.log.grown_segment_bytes_max = self.grown_segment_bytes_max()?;
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
@@ -279,7 +279,7 @@ async fn resolve_setting(
     let mut lookup = std::pin::pin!(resolve(addr));
     loop {
         match clock::timeout(LOOKUP_WARNING_INTERVAL, &mut lookup).await {
-            Ok(found) => return found.map_err(no_address),
+            Ok(found) => return found.map_err(|error| no_address(error.to_string())),
             Err(_) => tracing::warn!("still waiting for the DNS lookup of {name} {addr}"),
         }
     }

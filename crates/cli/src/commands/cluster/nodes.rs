@@ -1,6 +1,5 @@
 //! `seedlog cluster nodes`: the members of the cluster, which of them leads, and how far the others are behind.
 
-use crate::commands::status;
 use crate::connect::Connection;
 use crate::failure::Exit;
 use crate::output::table::{or_dash, table};

@@ -1,7 +1,8 @@
 //! The commands that delete records: `seedlog topic trim` (a partition up to an offset), `seedlog topic empty` (all
 //! records) and `seedlog topic delete` (the topic itself). Each asks for confirmation unless `--yes` is given.
 
-use super::lookup::{ExistingTopic, TopicArgs, describe, numbered_partitions, select_partition};
+use super::lookup::{ExistingTopic, TopicArgs, describe};
+use crate::args::{numbered_partitions, select_partition};
 use super::show;
 use crate::failure::{Exit, Failure};
 use crate::output::question::{confirm, confirm_current};

@@ -1,7 +1,7 @@
 //! `seedlog topic delete-key`: writes a tombstone to each partition that has a key. Clients hash keys in different ways,
 //! and a topic can gain partitions, so only a search can tell which these are.
 
-use super::lookup::{numbered_partitions, parse_topic_name};
+use crate::args::{numbered_partitions, parse_topic_name};
 use crate::connect::{self, ClusterConnection};
 use crate::failure::{Exit, Failure};
 use crate::output::question::confirm;

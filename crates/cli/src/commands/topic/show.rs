@@ -1,6 +1,7 @@
 //! `seedlog topic list` and `seedlog topic describe`, and how all commands print a topic.
 
-use super::lookup::{ExistingTopic, TopicArgs, numbered_partitions};
+use super::lookup::{ExistingTopic, TopicArgs};
+use crate::args::numbered_partitions;
 use crate::args::moment::{self, Age};
 use crate::args::size::Size;
 use crate::connect::{self, Connection, RespondingNode};

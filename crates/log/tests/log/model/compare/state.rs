@@ -1,5 +1,6 @@
 //! Compares the state after an entry.
 
+use seedlog_state::producers::SequenceVerdict;
 use crate::model::reference::partition::{Partition, covered_offsets};
 use crate::model::reference::{Model, Totals};
 use seedlog_state::State;
@@ -87,8 +88,12 @@ fn compare_producers(state: &State, model: &Model) {
             assert_eq!(found.position(id, partition), expected.position(id, partition));
             // The newest batch, the oldest remembered one, and the one before it.
             for retry in [0, 4, 5].into_iter().filter_map(|back| batches.iter().nth_back(back)) {
-                let answer = expected.find_duplicate(retry.sent, partition, retry.count);
-                assert_eq!(found.check(retry.sent, partition, retry.count), answer, "retry of {:?}", retry.sent);
+                let verdict = match expected.find_duplicate(retry.sent, partition, retry.count) {
+                    Ok(None) => SequenceVerdict::Next,
+                    Ok(Some(first_offset)) => SequenceVerdict::Repeated { first_offset },
+                    Err(refusal) => SequenceVerdict::Refused(refusal),
+                };
+                assert_eq!(found.check_sequence(retry.sent, partition, retry.count), verdict, "retry of {:?}", retry.sent);
             }
         }
     }

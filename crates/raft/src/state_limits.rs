@@ -15,7 +15,7 @@ pub fn state_limits(budget: Budget) -> StateLimits {
         groups: budget.per_gib(2700),
         group_bytes: budget.for_state() / 128,
         extents: budget.per_gib(25_000),
-        compaction_keys: crate::compact::key_map::capacity(budget.for_state() / 16),
+        compaction_keys: seedlog_log::key_map_capacity(budget.for_state() / 16),
         transaction_bytes: budget.for_state() / 64,
         // Kafka's default for transactional.id.expiration.ms.
         transactional_id_idle_ms: 7 * 24 * 3_600_000,
