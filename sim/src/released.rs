@@ -1,4 +1,4 @@
-//! The protobuf schema of version 0.1, from `proto/released/0.1.0`. `versions.rs` uses it to imitate a node of that
+//! The protobuf schema of version 0.2, from `proto/released/0.2.0`. `versions.rs` uses it to imitate a node of that
 //! release by removing the fields that the node would not know.
 
 use prost::DecodeError;
@@ -11,11 +11,11 @@ pub struct ReleasedSchema(DescriptorPool);
 
 impl ReleasedSchema {
     /// Reads the definitions that the build embedded.
-    pub fn v0_1() -> ReleasedSchema {
+    pub fn embedded() -> ReleasedSchema {
         ReleasedSchema(DescriptorPool::decode(RELEASED).expect("what the build wrote"))
     }
 
-    /// The method of a path like `/package.Service/Method`, if version 0.1 has it.
+    /// The method of a path like `/package.Service/Method`, if version 0.2 has it.
     pub fn method(&self, path: &str) -> Option<MethodDescriptor> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         let service = self.0.get_service_by_name(service)?;
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn released_methods_are_found_by_their_paths() {
-        let released = ReleasedSchema::v0_1();
+        let released = ReleasedSchema::embedded();
         for path in ["/log.v1.Log/Produce", "/log.v1.AdminService/Trim", "/raft.v1.RaftService/Append"] {
             assert!(released.method(path).is_some(), "{path}");
         }

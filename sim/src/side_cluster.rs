@@ -53,8 +53,8 @@ pub struct Node {
     pub disk: SimDisk,
     pub id: NodeId,
     pub ip: IpAddr,
-    /// The newest feature level that the node supports. This field and the next apply from its next start on.
-    pub level: FeatureLevel,
+    /// The feature level of a cluster that the node founds.
+    pub founding_level: FeatureLevel,
     pub acl: Option<Acl>,
     plan: Arc<Plan>,
     world: World,
@@ -73,7 +73,7 @@ impl Node {
                 disk: SimDisk::new(number.into()),
                 id,
                 ip,
-                level: FeatureLevel::V0_3,
+                founding_level: FeatureLevel::V0_3,
                 acl: None,
                 plan: plan.clone(),
                 world: world.clone(),
@@ -124,8 +124,13 @@ impl Node {
     }
 
     async fn run_agent(self) {
-        let Node { number, disk, level, acl, plan, world, .. } = self;
-        let config = seedlog_agent::Config { level, acl, ..config(&plan, number) };
+        let Node { number, disk, founding_level, acl, plan, world, .. } = self;
+        let config = seedlog_agent::Config {
+            level: FeatureLevel::V0_3,
+            founding_level_max: founding_level,
+            acl,
+            ..config(&plan, number)
+        };
         let agent = match Agent::start(config, Arc::new(disk)).await {
             Ok(agent) => Arc::new(agent),
             Err(error) => return world.fail("recovery", format!("node {number} did not start: {error}")),

@@ -1,6 +1,6 @@
 //! Nodes of two versions in one cluster.
 //!
-//! - Version 0.1 and the current version: fields and methods that version 0.1 does not have never reach such
+//! - Version 0.2 and the current version: fields and methods that version 0.2 does not have never reach such
 //!   a node and never come from it.
 //! - The current version and the next one: see `levels.rs`.
 
@@ -20,7 +20,7 @@ use tonic::Status;
 
 /// Makes the simulated network treat the nodes in the world's `older_nodes` as running the older version.
 pub fn install(world: &World) {
-    set_versions(MixedVersions { world: world.clone(), released: ReleasedSchema::v0_1() });
+    set_versions(MixedVersions { world: world.clone(), released: ReleasedSchema::embedded() });
 }
 
 struct MixedVersions {
@@ -123,12 +123,15 @@ fn downgrade(descriptor: &MessageDescriptor, message: AnyMessage) -> Result<(Any
             DeleteGroupResponse ListTransactionsRequest ListTransactionsResponse AbortTransactionRequest
             AbortTransactionResponse SetUserRequest SetUserResponse ListUsersRequest ListUsersResponse DeleteUserRequest
             DeleteUserResponse CreateAclsRequest CreateAclsResponse ListAclsRequest ListAclsResponse DeleteAclsRequest
-            DeleteAclsResponse CheckAccessRequest CheckAccessResponse SearchRequest SearchResponse;
+            DeleteAclsResponse CheckAccessRequest CheckAccessResponse SearchRequest SearchResponse
+            GetTopicDefaultsRequest GetTopicDefaultsResponse SetTopicDefaultsRequest SetTopicDefaultsResponse
+            ListClientsRequest ListClientsResponse ListQuotasRequest ListQuotasResponse SetQuotaRequest SetQuotaResponse
+            ReportBackupRequest ReportBackupResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse
             RoomRequest RoomResponse EntriesRequest EntriesResponse LostRequest LostResponse CoordinateRequest
-            CoordinateResponse PingRequest PingResponse;
+            CoordinateResponse PingRequest PingResponse TrafficRequest TrafficResponse;
     }
 }
 

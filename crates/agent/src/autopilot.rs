@@ -292,7 +292,7 @@ fn learners_to_add(status: &Status, gossip: &Members, unreachable_for: Unreachab
         let is_ours = node.cluster_id == gossip.me.cluster_id && node.cluster_id != 0;
         let is_member = status.members.iter().any(|member| member.node_id == node.node_id);
         // A node that is too old stops by itself.
-        let is_new_enough = node.level >= status.level.0;
+        let is_new_enough = FeatureLevel(node.level) >= status.level.max(FeatureLevel::PEER_MIN);
         // A node with the name of a running member also stops by itself, once it hears that member by gossip.
         let is_running = |node_id| is_alive(status, gossip, node_id) || unreachable_for(node_id).is_none();
         let is_taken = status.members.iter().any(|m| m.name == node.name && is_running(m.node_id));
@@ -405,7 +405,7 @@ mod tests {
             joining: true,
             founder: false,
             version: String::new(),
-            level: FeatureLevel::FIRST.0,
+            level: FeatureLevel::PEER_MIN.0,
             cluster_level: FeatureLevel::FIRST.0,
         }
     }
@@ -417,7 +417,7 @@ mod tests {
             name: member(*node_id).name,
             rpc_addr: String::new(),
             voter: *voter,
-            level: FeatureLevel::FIRST,
+            level: FeatureLevel::PEER_MIN,
             is_being_promoted: false,
             matched_index: Some(100),
         });
@@ -432,7 +432,7 @@ mod tests {
             caught_up_index: 36,
             kept_records: 0,
             appended_records: 0,
-            level: FeatureLevel::FIRST,
+            level: FeatureLevel::PEER_MIN,
             members: members.collect(),
             joint_target_voters: None,
         };
@@ -475,7 +475,7 @@ mod tests {
     async fn the_leader_notes_the_level_of_each_member_and_adds_no_node_that_is_too_old() {
         let now = clock::now();
         let (mut status, mut gossip) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
-        let newer = FeatureLevel(FeatureLevel::FIRST.0 + 1);
+        let newer = FeatureLevel(FeatureLevel::PEER_MIN.0 + 1);
         let noted = |node_id| Some(AutopilotAction::Update { node_id, name: member(node_id).name, level: newer });
         gossip.others.get_mut(&2).unwrap().member.level = newer.0;
         assert_eq!(decide(&status, &gossip, now, HOUR), noted(2));
@@ -485,6 +485,16 @@ mod tests {
         status.members[0].level = newer;
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(3))));
         status.level = newer;
+        assert_eq!(decide(&status, &gossip, now, HOUR), None);
+    }
+
+    #[tokio::test]
+    async fn a_node_of_version_0_1_is_not_added_even_at_its_level() {
+        let now = clock::now();
+        let (mut status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
+        status.level = FeatureLevel::FIRST;
+        assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(2))));
+        gossip.others.get_mut(&2).unwrap().member.level = FeatureLevel::FIRST.0;
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 

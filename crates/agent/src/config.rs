@@ -87,6 +87,8 @@ pub struct Config {
     pub state_limits: seedlog_state::limits::StateLimits,
     /// The newest feature level that this node supports.
     pub level: FeatureLevel,
+    /// A cluster that this node founds gets at most this level. Tests lower it to get the data of an earlier version.
+    pub founding_level_max: FeatureLevel,
     pub log: seedlog_log::Config,
     pub limits: Limits,
     /// How often the leader sends a heartbeat. A few missed heartbeats lead to an election.
@@ -150,6 +152,7 @@ impl Config {
             group_session_timeout: node.group_session_timeout,
             state_limits: node.limits,
             level: node.level,
+            founding_level_max: node.level,
             log: seedlog_log::Config { open_segments_max, ..node.log },
             limits: Limits::default(),
             heartbeat: node.heartbeat,

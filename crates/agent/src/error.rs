@@ -32,6 +32,10 @@ pub enum StartError {
     )]
     Copied { gossip_addr: SocketAddr },
     #[error(
+        "{name} runs version {version}, which cannot share a cluster with this one; upgrade all nodes to 0.2 first"
+    )]
+    PeerTooOld { name: String, version: String },
+    #[error(
         "the running node at {gossip_addr} has the name {name:?}, too: give this node its own name with --node-name \
          (the default is the host name). To replace that node, stop it first"
     )]

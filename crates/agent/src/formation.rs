@@ -105,14 +105,14 @@ fn decide_bootstrap(config: &Config, gossip: &Members, now: Instant) -> Formatio
 }
 
 /// The feature level of a cluster that this node bootstraps: the highest one that all live nodes support. If gossip has
-/// not reported one of the founders, its version is unknown, and the result is the first level.
+/// not reported one of the founders, its version is unknown, and may be the oldest that can join.
 pub fn founding_level(config: &Config, gossip: &Members) -> FeatureLevel {
     let is_known = |name: &String| *name == config.node_name || live_nodes(gossip).any(|node| node.name == *name);
     if !config.bootstrap_expect.iter().all(is_known) {
-        return FeatureLevel::FIRST;
+        return FeatureLevel::PEER_MIN;
     }
     let lowest = live_nodes(gossip).map(|node| FeatureLevel(node.level)).fold(config.level, FeatureLevel::min);
-    lowest.max(FeatureLevel::FIRST)
+    lowest.max(FeatureLevel::PEER_MIN)
 }
 
 /// Which addresses this node has asked, and their responses, as human-readable text. Empty if there is none to ask.
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(founding_level(&config, &members), FeatureLevel(7));
 
         members.others.remove(&3);
-        assert_eq!(founding_level(&config, &members), FeatureLevel::FIRST);
+        assert_eq!(founding_level(&config, &members), FeatureLevel::PEER_MIN);
         config.bootstrap_expect.pop();
         assert_eq!(founding_level(&config, &members), FeatureLevel(8));
     }

@@ -3,12 +3,14 @@
 
 use crate::error::StartError;
 use crate::names;
-use seedlog_gossip::{Gossip, Members};
+use seedlog_gossip::{Gossip, Member, Members};
 use seedlog_log::DataDir;
 use seedlog_raft::{Addresses, Node};
-use seedlog_runtime::{Mutex, blocking, member_ips, select, watch};
+use seedlog_runtime::{Mutex, blocking, clock, member_ips, select, watch};
 use seedlog_state::FeatureLevel;
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Passes the peer addresses that gossip reports to Raft, and to the gRPC listener, which recognizes peers by their IP
 /// address. Runs until gossip stops.
@@ -33,12 +35,37 @@ pub async fn update_addresses(
     }
 }
 
-/// Stops the node if another process uses a copy of its data directory.
-pub async fn watch_for_copies(node: Node, mut member_updates: watch::Receiver<Arc<Members>>) {
-    let copy = member_updates.wait_for(|members| members.copy.is_some()).await.map(|members| members.copy);
-    if let Ok(Some(gossip_addr)) = copy {
-        node.fail(StartError::Copied { gossip_addr });
+/// A node stops for a member that is too old only this soon after its start, so that one downgraded node cannot stop a
+/// running cluster.
+const STARTUP_PERIOD: Duration = Duration::from_secs(30);
+
+/// Stops the node if another process uses a copy of its data directory, or if it starts in a cluster of version 0.1.
+pub async fn stop_on_conflict(node: Node, mut member_updates: watch::Receiver<Arc<Members>>) {
+    let started_at = clock::now();
+    let mut reported = BTreeSet::new();
+    loop {
+        let members = member_updates.borrow_and_update().clone();
+        if let Some(gossip_addr) = members.copy {
+            return node.fail(StartError::Copied { gossip_addr });
+        }
+
+        for peer in names::live_nodes(&members).filter(|peer| FeatureLevel(peer.level) < FeatureLevel::PEER_MIN) {
+            let too_old = StartError::PeerTooOld { name: peer.name.clone(), version: peer.version.clone() };
+            if has_joined(peer, &members.me) && started_at.elapsed() < STARTUP_PERIOD {
+                return node.fail(too_old);
+            }
+            if reported.insert(peer.node_id) {
+                tracing::warn!("{too_old}");
+            }
+        }
+        if member_updates.changed().await.is_err() {
+            return;
+        }
     }
+}
+
+fn has_joined(peer: &Member, me: &Member) -> bool {
+    peer.cluster_id == me.cluster_id && !peer.joining
 }
 
 /// Stops a joining node if another node turns out to have its name. Startup checks this too, but gossip may report the
@@ -83,7 +110,7 @@ pub async fn publish_level(node: Node, gossip: Gossip) {
     }
 }
 
-/// Stops a node that wants to join and is too old or too new for the cluster. A member learns this from its leader, and
+/// Stops a node that wants to join and is too old for the cluster. A member learns this from its leader, and
 /// not from gossip.
 pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut member_updates: watch::Receiver<Arc<Members>>) {
     while node.membership().is_pristine() && !node.membership().is_committed_member() {
@@ -93,10 +120,6 @@ pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut member_update
             ours.map(|known| known.member.cluster_level).max()
         };
 
-        let first = FeatureLevel::FIRST;
-        if let Some(old) = cluster_level.filter(|level| (1..first.0).contains(level)) {
-            return node.fail(format!("the cluster has feature level {old}, and this version needs at least {first}"));
-        }
         if node.membership().supports_level(FeatureLevel(cluster_level.unwrap_or_default())).is_err() {
             return;
         }

@@ -9,7 +9,7 @@ use crate::gossip_view::gossip_view;
 use crate::ids::new_cluster_id;
 use crate::listeners::{BoundListeners, Listeners};
 use crate::membership::{
-    note_member, publish_level, stop_if_name_taken, update_addresses, watch_cluster_level, watch_for_copies,
+    note_member, publish_level, stop_if_name_taken, stop_on_conflict, update_addresses, watch_cluster_level,
 };
 use crate::{autopilot, names};
 use futures_util::future::BoxFuture;
@@ -151,6 +151,7 @@ async fn start_node(
     endpoints.set_starting_reason("it is reading its log".to_owned());
     let members = gossip.as_ref().map(|gossip| gossip.members().borrow().clone());
     let founding_level = members.map_or(config.level, |members| formation::founding_level(config, &members));
+    let founding_level = founding_level.min(config.founding_level_max);
     let node_config = NodeConfig { founding_level, ..node_config(config, &data_dir, advertised, bootstrap) };
     let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints, signals.node).await?;
     let broker = Broker::start(node.clone());
@@ -367,7 +368,7 @@ fn spawn_membership_tasks(config: &Config, running: &RunningNode) {
     let members = gossip.members();
     node.spawn_restarting("autopilot", move |node| autopilot::run(node, members.clone(), grace));
     let members = gossip.members();
-    node.spawn_restarting("copy check", move |node| watch_for_copies(node, members.clone()));
+    node.spawn_restarting("copy check", move |node| stop_on_conflict(node, members.clone()));
     let members = gossip.members();
     node.spawn_restarting("name check", move |node| stop_if_name_taken(node, members.clone()));
     let publisher = gossip.clone();

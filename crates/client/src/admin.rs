@@ -58,7 +58,7 @@ impl Client {
     /// both in its metrics.
     ///
     /// # Errors
-    /// If the caller may not take backups, or if the node has version 0.1. It is safe to retry the call.
+    /// If the caller may not take backups. It is safe to retry the call.
     pub async fn report_backup(&self, has_succeeded: bool, age_ms_max: u64) -> Result<(), Error> {
         let call = |request| async { self.admin.clone().report_backup(request).await };
         self.unary(ReportBackupRequest { has_succeeded, age_ms_max, has_gap: false }, call).await.map(drop)

@@ -353,12 +353,7 @@ impl Client {
         let Target { topic, topic_id, .. } = self.target.clone();
         let topic_id = topic_id.or(request.topic_id);
         let request = SearchRequest { topic, topic_id, bookmarks: bookmarks.for_request(), ..request };
-        let needs_decoding = request.decode || !request.field_condition.is_empty();
         let response = self.unary(request, |request| async { self.log.clone().search(request).await }).await?;
-        if needs_decoding && response.undecoded_records.is_none() {
-            let message = "the node has version 0.1, which cannot decode records or compare fields".to_owned();
-            return Err(Error::Status { code: tonic::Code::Unimplemented, message });
-        }
         bookmarks.note_response(response.bookmark);
         Ok(response)
     }

@@ -8,7 +8,7 @@
 //! ends with `skip_assignment`.
 //!
 //! Each kind uses one fixed version of the Kafka message, in the classic encoding, so this format does not change when
-//! nodes offer newer versions to clients. Version 0.1 ignores the principal and `skip_assignment`.
+//! nodes offer newer versions to clients.
 
 use seedlog_kafka::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, HeartbeatRequest, HeartbeatResponse, JOIN_EPOCH,

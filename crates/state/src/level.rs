@@ -24,13 +24,15 @@ use serde::{Deserialize, Serialize};
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of version 0.1, and of a log that has no `RaiseLevel`. Development versions with other formats had the
-    /// levels 1 to 4.
+    /// The level of version 0.1, and of a log that has no `RaiseLevel`.
     pub const FIRST: FeatureLevel = FeatureLevel(5);
     /// The level of version 0.2.
     pub const V0_2: FeatureLevel = FeatureLevel(6);
     /// The level of version 0.3.
     pub const V0_3: FeatureLevel = FeatureLevel(7);
+    /// The level that each node of the cluster must support, because only consecutive versions share a cluster. The
+    /// cluster itself may still have a lower one.
+    pub const PEER_MIN: FeatureLevel = FeatureLevel::V0_2;
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
     pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 8 } else { 7 });

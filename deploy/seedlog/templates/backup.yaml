@@ -1,4 +1,4 @@
-{{- if (.Values.backup).target }}
+{{- if .Values.backup.target }}
 {{- $backup := .Values.backup }}
 {{- $certificate := include "seedlog.certificate" . }}
 apiVersion: batch/v1

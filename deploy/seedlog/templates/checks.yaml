@@ -22,9 +22,7 @@
 {{- if and .Values.racks (lt (len (default list .Values.racks)) (int .Values.replicaCount)) -}}
 {{- fail "racks needs an entry for each of replicaCount pods" -}}
 {{- end -}}
-{{- /* An upgrade from 0.1 with --reuse-values has no `backup`. */ -}}
-{{- $backupTarget := default "" (.Values.backup).target -}}
-{{- if and (hasPrefix "/" $backupTarget) (not .Values.backup.existingClaim) -}}
+{{- if and (hasPrefix "/" .Values.backup.target) (not .Values.backup.existingClaim) -}}
 {{- fail "A backup to a directory needs a volume: set backup.existingClaim" -}}
 {{- end -}}
 {{- if not (or (include "seedlog.certificate" .) .Values.insecure) -}}

@@ -19,7 +19,7 @@ spec:
         - port: gossip
           protocol: UDP
         - port: 8400
-    {{- if (.Values.backup).target }}
+    {{- if .Values.backup.target }}
     - from:
         - podSelector:
             matchLabels:

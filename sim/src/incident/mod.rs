@@ -109,7 +109,7 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
 
 async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult {
     if matches!(kind, IncidentKind::Migration | IncidentKind::MoveFromSeedlog) {
-        migration::destination::draw_founding_version(&mut context);
+        migration::destination::draw_founding_level(&mut context);
     }
     context.nodes.iter().for_each(Node::start);
     wait_until_ready(&context.nodes).await?;

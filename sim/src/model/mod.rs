@@ -172,7 +172,7 @@ impl Model {
 
     fn apply_command(&mut self, command: Command, proposed: &ProposedEntry) -> Result<(), Mismatch> {
         let WrittenEntry { entry, outcome, state, .. } = &proposed.written;
-        // The simulated nodes of version 0.1 trust `Command::level`, whereas real ones could not decode this entry.
+        // The nodes trust `Command::level`, so they would not notice this themselves.
         if matches!(command, Command::Group { change: GroupChange::UpdateMembers(_), .. })
             && state.level < FeatureLevel::V0_2
         {

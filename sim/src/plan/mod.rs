@@ -85,10 +85,13 @@ pub struct Plan {
     /// The numbers of the nodes that start as the older version; see `to_next_version`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_version: Vec<u32>,
-    /// The upgrades lead from the current version to the next one, and not from version 0.1 to the current
+    /// The upgrades lead from the current version to the next one, and not from version 0.2 to the current
     /// version.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to_next_version: bool,
+    /// The cluster of the older nodes has feature level 5, as one that version 0.1 has founded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub from_level_5: bool,
     /// Which `buggify!` points are on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub buggify: Vec<BuggifySetting>,

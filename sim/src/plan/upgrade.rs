@@ -1,5 +1,5 @@
 //! Draws a rolling upgrade: all nodes start as an older version and restart as a newer one, one after the other. The
-//! versions are version 0.1 and the current one, or the current one and the next.
+//! versions are version 0.2 and the current one, or the current one and the next.
 
 use super::{Fault, FaultTarget, Plan, PlannedFault};
 use rand::RngExt;
@@ -36,9 +36,12 @@ pub(super) fn draw(seed: u64, nodes: u32, trouble_ms: u64, chance: f64) -> (Vec<
     (all, planned)
 }
 
-/// The chance is low, because the workloads of almost half of the plans call [`Plan::exclude_last_release`] later.
 pub(super) fn draw_to_next_version(seed: u64) -> bool {
-    keyed(seed, &["plan".into(), KIND.into(), "next version".into()]).random_bool(0.2)
+    keyed(seed, &["plan".into(), KIND.into(), "next version".into()]).random_bool(0.4)
+}
+
+pub(super) fn draw_from_level_5(seed: u64) -> bool {
+    keyed(seed, &["plan".into(), KIND.into(), "level 5".into()]).random_bool(0.5)
 }
 
 fn restart(back: bool, rng: &mut impl RngExt) -> Fault {
@@ -46,14 +49,9 @@ fn restart(back: bool, rng: &mut impl RngExt) -> Fault {
 }
 
 impl Plan {
-    /// Makes an upgrade lead to the next version, for a workload whose messages version 0.1 cannot express.
-    pub fn exclude_last_release(&mut self) {
-        self.to_next_version = !self.previous_version.is_empty();
-    }
-
     /// Whether the cluster has the feature level of version 0.2 from its start.
     pub fn has_level_6(&self) -> bool {
-        self.previous_version.is_empty() || self.to_next_version
+        self.previous_version.is_empty() || !self.from_level_5
     }
 }
 #[cfg(test)]

@@ -23,7 +23,7 @@ impl WorldState {
         match (self.older_nodes.contains(&number), self.to_next_version) {
             (false, _) => self.newest_level(),
             (true, true) => FeatureLevel::V0_3,
-            (true, false) => FeatureLevel::FIRST,
+            (true, false) => FeatureLevel::V0_2,
         }
     }
 

@@ -9,6 +9,7 @@ use seedlog_broker::Partition;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::rpc::channel;
 use seedlog_runtime::{clock, watch};
+use seedlog_state::FeatureLevel;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Code;
@@ -274,4 +275,15 @@ async fn a_voter_whose_gossip_is_cut_is_removed_only_when_raft_does_not_hear_it_
     third.shutdown().await;
     second.shutdown().await;
     first.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_node_that_starts_in_a_cluster_of_version_0_1_stops_and_names_the_old_node() {
+    let first_level = FeatureLevel::FIRST;
+    let old = start(Config { level: first_level, founding_level_max: first_level, ..config("old", &[]) }).await;
+    let new = start(config("new", &[&old])).await;
+    let reason = clock::timeout(SOON, new.stopped()).await.expect("it stops soon").to_string();
+    assert!(reason.contains("old runs version") && reason.contains("upgrade all nodes to 0.2 first"), "{reason}");
+    new.shutdown().await;
+    old.shutdown().await;
 }

@@ -36,7 +36,6 @@ pub fn access_findings(nodes: &[NodeStatus]) -> Vec<Finding> {
 fn differences(nodes: &[&Server], value: fn(&AccessControl) -> &str) -> Option<String> {
     let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for node in nodes {
-        // An older version does not report it.
         if let Some(access_control) = &node.access_control {
             let name = if node.name.is_empty() { &node.id } else { &node.name };
             names.entry(value(access_control)).or_default().push(name);

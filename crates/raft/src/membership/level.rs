@@ -122,7 +122,7 @@ impl Membership {
         node_id: u64,
         peer: &Peer,
     ) -> Result<(), ChangeError> {
-        let level = self.settled_level(lock).await?;
+        let level = self.settled_level(lock).await?.max(FeatureLevel::PEER_MIN);
         let joining = || format!("{} ({node_id:016x}, level {})", peer.name, peer.level);
         if peer.level < level {
             return Err(ChangeError::TooOld { level, nodes: joining() });

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 impl Monitor {
     /// By node id, the index after the last entry that a member shares with the leader. A follower asks the leader.
-    /// Members are missing if the leader has not reached them, does not respond, or runs version 0.1.
+    /// Members are missing if the leader has not reached them, or does not respond.
     pub async fn log_ends(&self) -> BTreeMap<u64, u64> {
         match self.node.known_leader() {
             KnownLeader::ThisNode => self.known_log_ends(),

@@ -189,12 +189,8 @@ impl Peers {
     /// If the node does not respond in time, on the connection that carries the writes and reads of clients.
     pub async fn ping(&self, node_id: u64, fallback_addr: &str) -> Result<(), Status> {
         let peer = self.connection(node_id, fallback_addr)?;
-        match peer.response(self.peer_timeout, peer.client().ping(v1::PingRequest { route: self.route(node_id) })).await
-        {
-            // A node of an older version has responded, too.
-            Err(status) if status.code() != Code::Unimplemented => Err(status),
-            _ => Ok(()),
-        }
+        let request = v1::PingRequest { route: self.route(node_id) };
+        peer.response(self.peer_timeout, peer.client().ping(request)).await.map(drop)
     }
 
     /// Asks another node for entries that this node has lost.

@@ -4,7 +4,6 @@
 use crate::monitor::Monitor;
 use seedlog_api::raft_v1::{TrafficRequest, TrafficResponse};
 use seedlog_runtime::rpc::node_wire as as_encoded;
-use seedlog_state::FeatureLevel;
 use std::collections::BTreeMap;
 
 /// Returns the current counters of this node.
@@ -17,12 +16,11 @@ impl Monitor {
     }
 
     /// Returns the counters of each member by its node id, including this node. Members that do not respond within the
-    /// peer timeout, and those of version 0.1, are missing.
+    /// peer timeout are missing.
     pub async fn cluster_traffic(&self) -> BTreeMap<u64, TrafficResponse> {
         let status = self.status();
         let peers = self.node.peers();
-        let is_asked = |member: &&crate::Member| member.node_id != status.node_id && member.level >= FeatureLevel::V0_2;
-        let calls = status.members.iter().filter(is_asked).map(|member| async {
+        let calls = status.members.iter().filter(|member| member.node_id != status.node_id).map(|member| async {
             let peer = peers.connection(member.node_id, &member.rpc_addr).ok()?;
             let request = TrafficRequest { route: peers.route(member.node_id) };
             let response = peer.response(peers.peer_timeout, peer.client().traffic(request)).await.ok()?;

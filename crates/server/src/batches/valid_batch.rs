@@ -1,17 +1,16 @@
 //! The checks of a batch before it is proposed, for all APIs: first its bytes, then the limits of its topic.
 //!
 //! As in Kafka, the limits apply to the compressed size. Only [`DECOMPRESSED_BYTES_MAX`] bounds what a reader must
-//! decompress. Below feature level 6, a node of version 0.1 may read the batch, so its stricter limits apply.
+//! decompress.
 
 use crate::error::malformed;
 use crate::limits::{HEADER_NAMES_BYTES_MAX, Limits};
 use crate::service::Service;
 use crate::topics::defaults::new_topic_settings;
-use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, ELEMENTS_MAX, HEADERS_MAX, is_type_header};
+use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, HEADERS_MAX, is_type_header};
 use seedlog_broker::Partition;
 use seedlog_records::{BadBatch, Batch, HEADER_BYTES, Record};
 use seedlog_runtime::clock;
-use seedlog_state::FeatureLevel;
 use seedlog_state::settings::WriteLimits;
 
 /// The timestamp of a record that has none.
@@ -30,9 +29,6 @@ pub(crate) struct ValidBatch {
 struct RecordSummary {
     largest_index: usize,
     largest_bytes: usize,
-    /// The size of the records after decompression.
-    decompressed_bytes: usize,
-    headers: usize,
     oldest_ms: Option<i64>,
     newest_ms: Option<i64>,
     /// The index of the first record without a key.
@@ -57,7 +53,7 @@ impl ValidBatch {
     fn checked<E: From<BadBatch> + From<ApiError>>(batch: Batch, is_from_mirror: bool) -> Result<ValidBatch, E> {
         let mut summary = RecordSummary::default();
         let visit = |record: &Record<'_>| {
-            summary.add(record, RecordSize::checked(record)?);
+            summary.add(record, checked_size(record)?);
             Ok::<(), E>(())
         };
 
@@ -73,32 +69,30 @@ impl ValidBatch {
     /// the leader and check again.
     pub fn check_for(&self, partition: Option<&Partition>, service: &Service) -> Result<(), ApiError> {
         let limits = service.limits();
-        let level = service.monitor().level();
         // A topic's limits apply to new records. A mirror's source may have accepted these under other limits.
         if self.is_from_mirror {
-            return self.check_node_limits(limits, level);
+            return self.check_node_limits(limits);
         }
 
         let of_new_topic = || new_topic_settings(service).write_limits();
-        let checked = self.check_limits(partition.map_or_else(of_new_topic, Partition::write_limits), limits, level);
+        let checked = self.check_limits(partition.map_or_else(of_new_topic, Partition::write_limits), limits);
 
         // The retry of a batch that is in the log succeeds, even if a limit has been lowered since.
         if checked.is_err()
             && let Some(producer) = self.batch.producer()
             && partition.is_some_and(|partition| partition.has_appended(producer, self.batch.count()))
         {
-            return self.check_node_limits(limits, level);
+            return self.check_node_limits(limits);
         }
         checked
     }
 
     /// Checks the limits of the topic and those of the node.
-    pub fn check_limits(&self, topic: WriteLimits, limits: &Limits, level: FeatureLevel) -> Result<(), ApiError> {
+    pub fn check_limits(&self, topic: WriteLimits, limits: &Limits) -> Result<(), ApiError> {
         let RecordSummary { largest_index, largest_bytes, .. } = self.summary;
         let max = limits.record_bytes_ceiling(topic);
         let compressed_bytes = self.batch.bytes().len() - HEADER_BYTES;
-        let fits_compressed = level >= FeatureLevel::V0_2 && compressed_bytes <= max;
-        if largest_bytes > max && !fits_compressed {
+        if largest_bytes > max && compressed_bytes > max {
             return Err(ApiError::RecordTooLarge { index: largest_index, bytes: largest_bytes, max });
         }
 
@@ -107,7 +101,7 @@ impl ValidBatch {
         if let Some(max) = topic.message_bytes_max.filter(|max| bytes > *max) {
             return Err(ApiError::BatchTooLarge { bytes, max });
         }
-        self.check_node_limits(limits, level)?;
+        self.check_node_limits(limits)?;
 
         if let Some(index) = self.summary.first_without_key
             && topic.requires_key
@@ -117,26 +111,11 @@ impl ValidBatch {
         self.check_timestamps(topic)
     }
 
-    fn check_node_limits(&self, limits: &Limits, level: FeatureLevel) -> Result<(), ApiError> {
+    fn check_node_limits(&self, limits: &Limits) -> Result<(), ApiError> {
         let bytes = self.batch.bytes().len() - HEADER_BYTES;
         let max = limits.batch_bytes_max;
         if bytes > max {
             return Err(ApiError::BatchTooLarge { bytes, max });
-        }
-        if level >= FeatureLevel::V0_2 {
-            return Ok(());
-        }
-
-        let RecordSummary { decompressed_bytes, headers, .. } = self.summary;
-        if decompressed_bytes > max {
-            return Err(ApiError::DecompressedTooLarge { bytes, max });
-        }
-        let count = self.batch.count() as usize;
-        if count + headers / 4 > ELEMENTS_MAX {
-            let found = format!("the batch has {count} records and {headers} headers");
-            let limit =
-                format!("below feature level 6, the limit is {ELEMENTS_MAX} records, and four headers count as one");
-            return Err(malformed(format!("{found}; {limit}")));
         }
         Ok(())
     }
@@ -163,9 +142,7 @@ impl ValidBatch {
 }
 
 impl RecordSummary {
-    fn add(&mut self, record: &Record<'_>, RecordSize { bytes, headers }: RecordSize) {
-        self.decompressed_bytes += record.bytes;
-        self.headers += headers;
+    fn add(&mut self, record: &Record<'_>, bytes: usize) {
         if bytes > self.largest_bytes {
             self.largest_index = record.offset_delta as usize;
             self.largest_bytes = bytes;
@@ -181,39 +158,32 @@ impl RecordSummary {
     }
 }
 
-struct RecordSize {
-    /// The total size of the key, the value and the headers.
-    bytes: usize,
-    headers: usize,
-}
-
-impl RecordSize {
-    /// Measures a record. Fails if it has too many headers, or if their names are too long.
-    fn checked(record: &Record<'_>) -> Result<RecordSize, ApiError> {
-        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
-        let mut bytes = length(record.key) + length(record.value);
-        let mut headers = 0;
-        let mut name_bytes = 0;
-        let mut has_field = false;
-        for header @ (name, value) in record.headers.clone() {
-            name_bytes += name.len();
-            // The API's record field `type` is stored as a header, which does not count towards the limits.
-            if !has_field && is_type_header(header) {
-                has_field = true;
-            } else {
-                bytes += name.len() + length(value);
-                headers += 1;
-            }
+/// The total size of the key, the value and the headers. Fails if there are too many headers, or if their names are too
+/// long.
+fn checked_size(record: &Record<'_>) -> Result<usize, ApiError> {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let mut bytes = length(record.key) + length(record.value);
+    let mut headers = 0;
+    let mut name_bytes = 0;
+    let mut has_type_header = false;
+    for header @ (name, value) in record.headers.clone() {
+        name_bytes += name.len();
+        // The API's record field `type` is stored as a header, which does not count towards the limits.
+        if !has_type_header && is_type_header(header) {
+            has_type_header = true;
+        } else {
+            bytes += name.len() + length(value);
+            headers += 1;
         }
-
-        let index = record.offset_delta;
-        if headers > HEADERS_MAX {
-            return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
-        }
-        if name_bytes > HEADER_NAMES_BYTES_MAX {
-            let found = format!("the header names of record {index} have {name_bytes} bytes");
-            return Err(malformed(format!("{found}, the limit is {HEADER_NAMES_BYTES_MAX}")));
-        }
-        Ok(RecordSize { bytes, headers: headers + usize::from(has_field) })
     }
+
+    let index = record.offset_delta;
+    if headers > HEADERS_MAX {
+        return Err(malformed(format!("record {index} has {headers} headers, the limit is {HEADERS_MAX}")));
+    }
+    if name_bytes > HEADER_NAMES_BYTES_MAX {
+        let found = format!("the header names of record {index} have {name_bytes} bytes");
+        return Err(malformed(format!("{found}, the limit is {HEADER_NAMES_BYTES_MAX}")));
+    }
+    Ok(bytes)
 }

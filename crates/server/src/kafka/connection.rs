@@ -176,7 +176,7 @@ impl Connection {
             // Clients begin with their newest version, and learn the supported ones from a response of version 0.
             Some(Api::ApiVersions) => {
                 frame.skip(frame.bytes_left()).await?;
-                let supported = versions::supported(service, ErrorCode::UNSUPPORTED_VERSION);
+                let supported = versions::supported(ErrorCode::UNSUPPORTED_VERSION);
                 responses.push(ready(Response::new(Api::ApiVersions, &supported, 0, correlation_id, account))).await;
                 return Ok(());
             }

@@ -7,7 +7,6 @@ use crate::service::Service;
 use seedlog_kafka::messages::{ApiVersions, ApiVersionsRequest, ApiVersionsResponse};
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
 use seedlog_runtime::clock;
-use seedlog_state::FeatureLevel;
 use std::io;
 use std::time::Duration;
 
@@ -15,7 +14,6 @@ use std::time::Duration;
 const SOFTWARE_FROM_VERSION: i16 = 3;
 /// Long enough for a leader change, which should not close new connections.
 const READY_WAIT_MAX: Duration = Duration::from_secs(5);
-const CONSUMER_PROTOCOL_APIS: [Api; 2] = [Api::ConsumerGroupHeartbeat, Api::ConsumerGroupDescribe];
 
 /// The name and version of the client's library, once it has sent them.
 #[derive(Default)]
@@ -62,7 +60,7 @@ pub async fn api_versions(
         }
         software.0 = Some(format!("{software_name:.64} {software_version:.64}"));
     }
-    Ok(supported(&handler.service, ErrorCode::NONE))
+    Ok(supported(ErrorCode::NONE))
 }
 
 /// Clients expect a broker that completes the handshake to answer Metadata, which a node that is far behind cannot do.
@@ -79,19 +77,10 @@ async fn wait_until_ready(service: &Service) -> io::Result<()> {
 }
 
 /// Lists the supported versions of all APIs.
-pub fn supported(service: &Service, error: ErrorCode) -> ApiVersionsResponse {
-    // franz-go uses the consumer protocol if any broker offers it, even if its coordinator is an older node. The levels
-    // of the members are known from the start of a node, whereas that of the cluster may not be applied yet.
-    let has_old_member = service.monitor().level() < FeatureLevel::V0_2
-        && service.monitor().status().members.iter().any(|member| member.level < FeatureLevel::V0_2);
-    let is_offered = |api: &&Api| !(has_old_member && CONSUMER_PROTOCOL_APIS.contains(api));
+pub fn supported(error: ErrorCode) -> ApiVersionsResponse {
     let version_range =
         |api: &Api| ApiVersions { key: *api as i16, min: *api.versions().start(), max: *api.versions().end() };
-    ApiVersionsResponse {
-        error,
-        apis: Api::ALL.iter().filter(is_offered).map(version_range).collect(),
-        throttle_time_ms: 0,
-    }
+    ApiVersionsResponse { error, apis: Api::ALL.iter().map(version_range).collect(), throttle_time_ms: 0 }
 }
 
 /// Whether `name` consists of letters and digits, optionally with dots and hyphens between them.

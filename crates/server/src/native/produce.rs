@@ -235,16 +235,11 @@ mod tests {
     use crate::limits::Limits;
     use seedlog_api::ELEMENTS_MAX;
     use seedlog_api::v1::{Header, Record};
-    use seedlog_state::FeatureLevel;
 
     fn accept(request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
-        accept_at(FeatureLevel::SUPPORTED, request, limits)
-    }
-
-    fn accept_at(level: FeatureLevel, request: ProduceRequest, limits: &Limits) -> Result<Append, ApiError> {
         let append = parse_append(request)?;
         let valid = ValidBatch::new::<ApiError>(append.batch)?;
-        valid.check_limits(Default::default(), limits, level)?;
+        valid.check_limits(Default::default(), limits)?;
         Ok(Append { batch: valid.batch, ..append })
     }
 
@@ -299,16 +294,10 @@ mod tests {
     }
 
     #[test]
-    fn from_level_6_on_the_limits_apply_to_the_compressed_size() {
-        for (records, refusal_at_level_5) in [
-            (vec![record(0); ELEMENTS_MAX + 1], "65537 records"),
-            (vec![record(2 << 20)], "2097152"),
-            (vec![record(1 << 20); 5], "more than the limit of 4194304 bytes"),
-        ] {
+    fn the_limits_apply_to_the_compressed_size() {
+        for records in [vec![record(0); ELEMENTS_MAX + 1], vec![record(2 << 20)], vec![record(1 << 20); 5]] {
             let sent = compressed(&records);
             assert_eq!(accept(sent.clone(), &Limits::default()).unwrap().batch.bytes(), &sent.batch);
-            let refused = accept_at(FeatureLevel::FIRST, sent, &Limits::default()).unwrap_err().to_string();
-            assert!(refused.contains(refusal_at_level_5), "{refused}");
         }
     }
 

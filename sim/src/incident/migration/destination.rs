@@ -3,7 +3,6 @@
 use crate::incident::{IncidentContext, ScriptResult, change_of, connect, expect_eq};
 use crate::machine::address;
 use crate::plan::Plan;
-use crate::side_cluster::wait_until_ready;
 use rand::RngExt as _;
 use seedlog_client::Client;
 use seedlog_state::FeatureLevel;
@@ -14,23 +13,15 @@ pub const GROUP_RETENTION: Duration = Duration::from_secs(45);
 /// retention did not begin anew.
 pub const WELL_AFTER_THE_RELEASE: Duration = Duration::from_secs(35);
 
-/// Lets some version found the cluster. The nodes must not have started.
-pub fn draw_founding_version(context: &mut IncidentContext) {
+/// Gives the cluster the level of some version. The nodes must not have started.
+pub fn draw_founding_level(context: &mut IncidentContext) {
     let level = [FeatureLevel::FIRST, FeatureLevel::V0_2, FeatureLevel::V0_3][context.rng.random_range(0..3)];
-    context.nodes.iter_mut().for_each(|node| node.level = level);
+    context.nodes.iter_mut().for_each(|node| node.founding_level = level);
 }
 
-/// Upgrades the nodes without raising the level, and perhaps sets a default retention that deletes all records.
+/// Checks the level, and perhaps sets a default retention that deletes all records.
 pub async fn prepare(context: &mut IncidentContext) -> ScriptResult {
-    let level = context.nodes[0].level;
-    if level < FeatureLevel::V0_3 {
-        for node in &mut context.nodes {
-            node.kill();
-            node.level = FeatureLevel::V0_3;
-            node.start();
-        }
-        wait_until_ready(&context.nodes).await?;
-    }
+    let level = context.nodes[0].founding_level;
     // A node knows the level once it has caught up with the leader.
     connect(&context.plan).list_topics().await?;
     let levels = connect(&context.plan).members().await?.servers.into_iter().map(|it| it.cluster_feature_level);

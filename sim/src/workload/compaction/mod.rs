@@ -88,7 +88,6 @@ impl Workload for Compaction {
     const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Compaction> {
-        plan.exclude_last_release();
         plan.limits.compaction_keys = pick(&[3, 8, 64, 64, 64], rng);
         let points = [("small_compaction", 500), ("late_compaction", 100), ("stale_compaction", 150)];
         for (point, per_mille) in points {

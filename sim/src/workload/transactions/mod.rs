@@ -99,7 +99,6 @@ impl Workload for Transactions {
     const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
-        plan.exclude_last_release();
         if rng.random_bool(0.3) {
             plan.set_buggify_point("small_compaction", 300);
         }

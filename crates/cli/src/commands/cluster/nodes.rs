@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn the_leader_knows_the_lag_of_its_followers() {
-        let members = status::tests::cluster();
+        let members = crate::commands::status::tests::cluster();
         let wanted = "\
 ID  NAME    ROLE     ADDRESS        LAG
 1   node-1  leader   10.0.0.1:8400  0

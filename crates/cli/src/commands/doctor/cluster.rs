@@ -164,7 +164,7 @@ async fn request_diagnosis(
         Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
         Err(error) => {
             let what = format!("the node returned no diagnostics: {error}");
-            let advice = "check the node's log; older versions do not support diagnostics";
+            let advice = "check the node's log";
             Ok((found.or_else(|| about(finding("NO_DIAGNOSIS", Certainty::Possible, what, advice))), None))
         }
     }

@@ -2,8 +2,8 @@
 //! records) and `seedlog topic delete` (the topic itself). Each asks for confirmation unless `--yes` is given.
 
 use super::lookup::{ExistingTopic, TopicArgs, describe};
-use crate::args::{numbered_partitions, select_partition};
 use super::show;
+use crate::args::{numbered_partitions, select_partition};
 use crate::failure::{Exit, Failure};
 use crate::output::question::{confirm, confirm_current};
 use crate::output::{self, Output, counted};

@@ -344,11 +344,7 @@ async fn with_inherited_limits(client: &Client, topic: &Topic, change: &TopicCha
         return Ok(change.clone());
     }
 
-    let defaults = match client.topic_defaults().await {
-        // A node of version 0.1 has no defaults.
-        Err(Error::Status { code: tonic::Code::Unimplemented, .. }) => Retention::default(),
-        described => described?.retention.unwrap_or_default(),
-    };
+    let defaults = client.topic_defaults().await?.retention.unwrap_or_default();
     Ok(TopicChange {
         age_ms_max: change.age_ms_max.or(inherits_age.then_some(defaults.age_ms_max)),
         bytes_max: change.bytes_max.or(inherits_size.then_some(defaults.bytes_max)),

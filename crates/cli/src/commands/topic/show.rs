@@ -1,8 +1,8 @@
 //! `seedlog topic list` and `seedlog topic describe`, and how all commands print a topic.
 
 use super::lookup::{ExistingTopic, TopicArgs};
-use crate::args::numbered_partitions;
 use crate::args::moment::{self, Age};
+use crate::args::numbered_partitions;
 use crate::args::size::Size;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};

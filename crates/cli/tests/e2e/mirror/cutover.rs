@@ -155,7 +155,10 @@ fn the_retention_of_a_copied_group_counts_from_the_cutover() {
 #[tokio::test(flavor = "multi_thread")]
 async fn append_times_are_not_released_at_a_feature_level_that_would_replace_them() {
     let dir = tempfile::tempdir().unwrap();
-    let config = Config { level: FeatureLevel::FIRST, ..Config::new(dir.path().into(), ([127, 0, 0, 1], 0).into()) };
+    let config = Config {
+        founding_level_max: FeatureLevel::FIRST,
+        ..Config::new(dir.path().into(), ([127, 0, 0, 1], 0).into())
+    };
     let destination = Agent::start(config, Arc::new(RealDisk)).await.unwrap();
     let node = Node::start_with(&[]);
     let source = User::of(&node.rpc);

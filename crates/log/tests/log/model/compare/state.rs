@@ -1,12 +1,12 @@
 //! Compares the state after an entry.
 
-use seedlog_state::producers::SequenceVerdict;
 use crate::model::reference::partition::{Partition, covered_offsets};
 use crate::model::reference::{Model, Totals};
 use seedlog_state::State;
 use seedlog_state::access::{Mechanism, Principal, ResourceType};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::history::Bookmark;
+use seedlog_state::producers::SequenceVerdict;
 use seedlog_state::topics::Isolation;
 
 pub fn compare_checkpoint(checkpoint: &Checkpoint, model: &Model) {
@@ -93,7 +93,12 @@ fn compare_producers(state: &State, model: &Model) {
                     Ok(Some(first_offset)) => SequenceVerdict::Repeated { first_offset },
                     Err(refusal) => SequenceVerdict::Refused(refusal),
                 };
-                assert_eq!(found.check_sequence(retry.sent, partition, retry.count), verdict, "retry of {:?}", retry.sent);
+                assert_eq!(
+                    found.check_sequence(retry.sent, partition, retry.count),
+                    verdict,
+                    "retry of {:?}",
+                    retry.sent
+                );
             }
         }
     }
