@@ -10,6 +10,7 @@ use crate::reports::ClusterEventLogger;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_raft::{ChangeError, Node, Peer, Role, Status, VOTERS_MAX};
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::{buggify, select, watch};
 use seedlog_state::FeatureLevel;
 use std::collections::{BTreeMap, BTreeSet};
@@ -289,7 +290,7 @@ fn member_to_update(status: &Status, gossip: &Members) -> Option<AutopilotAction
 fn learners_to_add(status: &Status, gossip: &Members, unreachable_for: UnreachableFor<'_>) -> Vec<AutopilotAction> {
     let mut additions = Vec::new();
     for node in live_nodes(gossip) {
-        let is_ours = node.cluster_id == gossip.me.cluster_id && node.cluster_id != 0;
+        let is_ours = node.cluster_id == gossip.me.cluster_id && node.cluster_id != ClusterId::NONE;
         let is_member = status.members.iter().any(|member| member.node_id == node.node_id);
         // A node that is too old stops by itself.
         let is_new_enough = FeatureLevel(node.level) >= status.level.max(FeatureLevel::PEER_MIN);
@@ -401,7 +402,7 @@ mod tests {
             name: format!("node-{}", node_id % 10),
             rpc_addr: format!("10.0.0.{node_id}:8400"),
             gossip_addr: ([10, 0, 0, node_id as u8], 8401).into(),
-            cluster_id: 7,
+            cluster_id: ClusterId(7),
             joining: true,
             founder: false,
             version: String::new(),
@@ -447,9 +448,9 @@ mod tests {
         let now = clock::now();
         let (status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(2))));
-        gossip.others.get_mut(&2).unwrap().member.cluster_id = 8;
+        gossip.others.get_mut(&2).unwrap().member.cluster_id = ClusterId(8);
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
-        gossip.others.get_mut(&2).unwrap().member.cluster_id = 0;
+        gossip.others.get_mut(&2).unwrap().member.cluster_id = ClusterId::NONE;
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 

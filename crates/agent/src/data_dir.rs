@@ -6,6 +6,7 @@ use crate::ids::new_node_id;
 use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::check_small_files;
 use seedlog_runtime::disk::{Disk, OpenMode};
+use seedlog_runtime::ids::ClusterId;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -62,6 +63,6 @@ async fn is_data_dir(disk: Arc<dyn Disk>, root: PathBuf) -> Result<bool, StartEr
 pub async fn open_data_dir(config: &Config, disk: Arc<dyn Disk>) -> Result<DataDir, StartError> {
     let root = config.data_dir.clone();
     // The node has no cluster yet.
-    let fresh = Identity { cluster_id: 0, node_id: new_node_id() };
+    let fresh = Identity { cluster_id: ClusterId::NONE, node_id: new_node_id() };
     Ok(seedlog_runtime::blocking(move || DataDir::open(&disk, &root, || fresh)).await?)
 }

@@ -7,6 +7,7 @@ use crate::config::Config;
 use crate::names::{clusters, live_nodes, namesakes};
 use seedlog_gossip::Members;
 use seedlog_runtime::clock::Instant;
+use seedlog_runtime::ids::ClusterId;
 use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +19,7 @@ const LISTEN_PERIOD: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FormationDecision {
     Bootstrap,
-    Join(u128),
+    Join(ClusterId),
     /// What the node waits for, as human-readable text.
     Wait(String),
 }
@@ -33,8 +34,8 @@ pub fn listens_until(config: &Config, gossip: &Members) -> Instant {
 pub fn decide(config: &Config, gossip: &Members, now: Instant) -> FormationDecision {
     let clusters = clusters(gossip);
     if clusters.len() > 1 {
-        let members = live_nodes(gossip).filter(|node| node.cluster_id != 0);
-        let named: Vec<_> = members.map(|node| format!("{} of cluster {:032x}", node.name, node.cluster_id)).collect();
+        let members = live_nodes(gossip).filter(|node| node.cluster_id != ClusterId::NONE);
+        let named: Vec<_> = members.map(|node| format!("{} of cluster {}", node.name, node.cluster_id)).collect();
         return FormationDecision::Wait(format!("exactly one cluster, but found several: {}", named.join(", ")));
     }
     if let Some(other) = namesakes(gossip).next() {
@@ -141,8 +142,10 @@ fn describe_response(gossip: &Members, found: Option<u64>) -> String {
         Some(node_id) => match gossip.get(node_id) {
             None => "responded, not identified yet".to_owned(),
             Some(known) if !known.is_alive() => format!("{}, no longer alive", known.member.name),
-            Some(known) if known.member.cluster_id == 0 => format!("{}, in no cluster", known.member.name),
-            Some(known) => format!("{}, in cluster {:032x}", known.member.name, known.member.cluster_id),
+            Some(known) if known.member.cluster_id == ClusterId::NONE => {
+                format!("{}, in no cluster", known.member.name)
+            }
+            Some(known) => format!("{}, in cluster {}", known.member.name, known.member.cluster_id),
         },
     }
 }
@@ -160,7 +163,7 @@ mod tests {
             name: format!("node-{node_id}"),
             rpc_addr: format!("10.0.0.{node_id}:8400"),
             gossip_addr: ([10, 0, 0, node_id as u8], 8401).into(),
-            cluster_id,
+            cluster_id: ClusterId(cluster_id),
             joining: true,
             founder: false,
             version: String::new(),
@@ -217,9 +220,13 @@ mod tests {
         let (config, members) = gossip(&[(2, 0), (3, 0)], &[]);
         assert!(waits(&config, &members, "a node of a cluster"));
         let (mut config, members) = gossip(&[(2, 0), (3, 7)], &[]);
-        assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(7));
+        assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(ClusterId(7)));
         config.bootstrap = true;
-        assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(7), "told to begin, too");
+        assert_eq!(
+            decide(&config, &members, members.started),
+            FormationDecision::Join(ClusterId(7)),
+            "told to begin, too"
+        );
     }
 
     #[tokio::test]
@@ -265,8 +272,8 @@ mod tests {
             config.bootstrap_expect = expect;
             members.others.get_mut(&2).unwrap().member.founder = true;
             assert!(waits(&config, &members, "node-2 to bootstrap the cluster, because it is also configured to"));
-            members.others.get_mut(&2).unwrap().member.cluster_id = 7;
-            assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(7));
+            members.others.get_mut(&2).unwrap().member.cluster_id = ClusterId(7);
+            assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(ClusterId(7)));
         }
     }
 
@@ -316,7 +323,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_neither_begins_nor_joins_beside_a_live_node_of_its_name() {
-        for (cluster_id, alone) in [(0, FormationDecision::Bootstrap), (7, FormationDecision::Join(7))] {
+        for (cluster_id, alone) in [(0, FormationDecision::Bootstrap), (7, FormationDecision::Join(ClusterId(7)))] {
             let (mut config, mut members) = gossip(&[(2, cluster_id), (3, cluster_id)], &[]);
             config.bootstrap_expect = vec!["node-1".into(), "node-2".into()];
             members.others.get_mut(&3).unwrap().member.name = "node-1".into();

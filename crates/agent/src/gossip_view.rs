@@ -3,6 +3,7 @@
 
 use seedlog_api::v1::{Gossip, Liveness, Server};
 use seedlog_gossip::{Counters, Member, Members, State};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_server::GossipView;
 use std::time::Duration;
 
@@ -25,12 +26,11 @@ fn to_api_server(member: &Member, state: State) -> Server {
         State::Dead { since } => (Liveness::Dead, since.elapsed()),
     };
     let gone_ms = u64::try_from(gone_for.as_millis()).unwrap_or(u64::MAX);
-    let cluster_id = Some(member.cluster_id).filter(|cluster_id| *cluster_id != 0);
     Server {
         id: seedlog_server::format_node_id(member.node_id),
         name: member.name.clone(),
         rpc_addr: member.rpc_addr.clone(),
-        cluster_id: cluster_id.map(seedlog_server::format_cluster_id).unwrap_or_default(),
+        cluster_id: if member.cluster_id == ClusterId::NONE { String::new() } else { member.cluster_id.to_string() },
         feature_level: member.level,
         gossip: Some(Gossip { addr: member.gossip_addr.to_string(), liveness: liveness.into(), gone_ms }),
         ..Server::default()

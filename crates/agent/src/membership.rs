@@ -6,6 +6,7 @@ use crate::names;
 use seedlog_gossip::{Gossip, Member, Members};
 use seedlog_log::DataDir;
 use seedlog_raft::{Addresses, Node};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::{Mutex, blocking, clock, member_ips, select, watch};
 use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
@@ -16,7 +17,7 @@ use std::time::Duration;
 /// address. Runs until gossip stops.
 pub async fn update_addresses(
     addresses: Addresses,
-    cluster_id: u128,
+    cluster_id: ClusterId,
     mut member_updates: watch::Receiver<Arc<Members>>,
 ) {
     loop {
@@ -112,7 +113,7 @@ pub async fn publish_level(node: Node, gossip: Gossip) {
 
 /// Stops a node that wants to join and is too old for the cluster. A member learns this from its leader, and
 /// not from gossip.
-pub async fn watch_cluster_level(node: Node, cluster_id: u128, mut member_updates: watch::Receiver<Arc<Members>>) {
+pub async fn watch_cluster_level(node: Node, cluster_id: ClusterId, mut member_updates: watch::Receiver<Arc<Members>>) {
     while node.membership().is_pristine() && !node.membership().is_committed_member() {
         let cluster_level = {
             let members = member_updates.borrow_and_update();

@@ -7,6 +7,7 @@
 use crate::error::StartError;
 use seedlog_gossip::{Member, Members};
 use seedlog_raft::Status;
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::{clock, watch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,14 +27,14 @@ pub fn namesakes(gossip: &Members) -> impl Iterator<Item = &Member> {
 }
 
 /// The ids of the clusters to which the other live nodes belong.
-pub fn clusters(gossip: &Members) -> BTreeSet<u128> {
-    live_nodes(gossip).map(|node| node.cluster_id).filter(|id| *id != 0).collect()
+pub fn clusters(gossip: &Members) -> BTreeSet<ClusterId> {
+    live_nodes(gossip).map(|node| node.cluster_id).filter(|id| *id != ClusterId::NONE).collect()
 }
 
 /// Returns an error if another node has a better claim to this node's name, and `Ok` once this node is a member.
 pub async fn watch_for_conflict(member_updates: watch::Receiver<Arc<Members>>) -> Result<(), StartError> {
     // The lowest rank keeps the name: members come first, then nodes that have chosen their cluster.
-    let rank = |node: &Member| (node.joining, node.cluster_id == 0, node.node_id);
+    let rank = |node: &Member| (node.joining, node.cluster_id == ClusterId::NONE, node.node_id);
     // Count iterations instead of reading the clock: a paused process receives no gossip, so that time must not count.
     let mut seconds = 0;
     loop {
@@ -44,7 +45,7 @@ pub async fn watch_for_conflict(member_updates: watch::Receiver<Arc<Members>>) -
 
         // With several clusters in reach, the namesake may belong to an unrelated one. Report no conflict then, because
         // the error tells the operator how to replace that node.
-        let is_ambiguous = members.me.cluster_id == 0 && clusters(&members).len() > 1;
+        let is_ambiguous = members.me.cluster_id == ClusterId::NONE && clusters(&members).len() > 1;
         match namesakes(&members).find(|other| !is_ambiguous && rank(other) < rank(&members.me)) {
             Some(other) if seconds == CONFLICT_SECONDS => {
                 return Err(StartError::NameTaken { name: other.name.clone(), gossip_addr: other.gossip_addr });

@@ -18,6 +18,7 @@ use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, NodeStopSignal, StartContext, StartupRepairStatus};
 use seedlog_runtime::disk::Disk;
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{Mutex, blocking, clock, select, supervisor, watch};
 use seedlog_server::{
@@ -49,7 +50,7 @@ struct StopSignals {
 
 /// The cluster that a new node will belong to.
 struct ChosenCluster {
-    id: u128,
+    id: ClusterId,
     /// The cluster already exists. Otherwise this node bootstraps it.
     exists: bool,
 }
@@ -131,7 +132,7 @@ async fn start_node(
         None => None,
     };
 
-    let has_cluster = data_dir.identity().cluster_id != 0;
+    let has_cluster = data_dir.identity().cluster_id != ClusterId::NONE;
     let bootstrap = if has_cluster {
         // If the first start was interrupted after it had generated the cluster id, this one completes the bootstrap.
         config.may_bootstrap() && !data_dir.has_joined()

@@ -6,6 +6,7 @@ use crate::identity::Identity;
 use crate::member::Member;
 use crate::members::Members;
 use crate::task::{Command, GossipTask};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, supervisor, watch};
 use std::sync::Arc;
@@ -44,7 +45,7 @@ impl Gossip {
     }
 
     /// Sets the id of this node's cluster, which is 0 until then. Other nodes see an update, not a failure.
-    pub fn set_cluster_id(&self, cluster_id: u128) {
+    pub fn set_cluster_id(&self, cluster_id: ClusterId) {
         self.update_own_member(move |me| me.cluster_id = cluster_id);
     }
 

@@ -73,6 +73,7 @@ pub mod tests {
     use super::*;
     use crate::member::tests::{largest, member};
     use foca::Identity as _;
+    use seedlog_runtime::ids::ClusterId;
 
     pub fn identity(node_id: u64, incarnation: u64) -> Identity {
         Identity { incarnation, leaving: false, member: member(node_id) }
@@ -81,7 +82,7 @@ pub mod tests {
     #[test]
     fn of_two_identities_exactly_one_wins_and_the_next_life_always_does() {
         let mut renamed = identity(1, 5);
-        renamed.member.cluster_id = 9;
+        renamed.member.cluster_id = ClusterId(9);
         let mut gone = identity(1, 5);
         gone.leaving = true;
         let all = [identity(1, 5), identity(1, 6), identity(2, 5), renamed, gone];

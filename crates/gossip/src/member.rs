@@ -1,5 +1,6 @@
 //! [`Member`]: what a node tells other nodes about itself.
 
+use seedlog_runtime::ids::ClusterId;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -19,8 +20,7 @@ pub struct Member {
     pub rpc_addr: String,
     /// The address from which the node sends its datagrams, and at which it receives them.
     pub gossip_addr: SocketAddr,
-    /// 0: the node belongs to no cluster yet.
-    pub cluster_id: u128,
+    pub cluster_id: ClusterId,
     /// Whether the node asks to join its cluster. False once it has been a member, even if it was removed.
     pub joining: bool,
     /// Whether the node's settings let it begin a cluster.
@@ -84,7 +84,7 @@ pub mod tests {
             name: format!("node-{node_id}"),
             rpc_addr: format!("10.0.0.{node_id}:8400"),
             gossip_addr: format!("10.0.0.{node_id}:8401").parse().unwrap(),
-            cluster_id: 0,
+            cluster_id: ClusterId::NONE,
             joining: true,
             founder: false,
             version: "0.1.0".into(),
@@ -100,7 +100,7 @@ pub mod tests {
             name: "n".repeat(NAME_BYTES_MAX),
             rpc_addr: "r".repeat(RPC_ADDR_BYTES_MAX),
             gossip_addr: "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535".parse().unwrap(),
-            cluster_id: u128::MAX,
+            cluster_id: ClusterId(u128::MAX),
             joining: true,
             founder: false,
             version: "v".repeat(VERSION_BYTES_MAX),

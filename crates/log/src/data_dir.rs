@@ -5,6 +5,7 @@ use crate::atomic_file;
 use crate::error::OpenError;
 use crate::identity::{Identity, RAFT_GROUP};
 use seedlog_runtime::disk::{Disk, Lock};
+use seedlog_runtime::ids::ClusterId;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -145,8 +146,8 @@ impl DataDir {
     ///
     /// # Panics
     /// If the node already belongs to a cluster.
-    pub fn set_cluster(&mut self, cluster_id: u128, joined: bool) -> Result<(), OpenError> {
-        assert_eq!(self.identity.cluster_id, 0, "a node stays in its cluster");
+    pub fn set_cluster(&mut self, cluster_id: ClusterId, joined: bool) -> Result<(), OpenError> {
+        assert_eq!(self.identity.cluster_id, ClusterId::NONE, "a node stays in its cluster");
         self.update_identity_file(Identity { cluster_id, ..self.identity }, DirectoryFlags { joined, ..self.flags })
     }
 

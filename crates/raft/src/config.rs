@@ -1,5 +1,6 @@
 //! The settings of a node, and the configuration of openraft that follows from them.
 
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_state::FeatureLevel;
@@ -20,7 +21,7 @@ const DISK_STALL_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     pub node_id: u64,
-    pub cluster_id: u128,
+    pub cluster_id: ClusterId,
     /// The node's name in messages for people.
     pub node_name: String,
     /// The zone of the node, from which Kafka consumers with the same `client.rack` read.
@@ -75,7 +76,7 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    pub fn new(node_id: u64, cluster_id: u128, rpc_addr: impl Into<String>) -> NodeConfig {
+    pub fn new(node_id: u64, cluster_id: ClusterId, rpc_addr: impl Into<String>) -> NodeConfig {
         NodeConfig {
             node_id,
             cluster_id,
@@ -141,7 +142,7 @@ impl NodeConfig {
         }
 
         let config = openraft::Config {
-            cluster_name: format!("{:032x}", self.cluster_id),
+            cluster_name: self.cluster_id.to_string(),
             heartbeat_interval: heartbeat_ms,
             // A follower that has just acknowledged records needs no heartbeat.
             heartbeat_min_interval: Some(heartbeat_ms),

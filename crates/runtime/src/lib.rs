@@ -23,6 +23,7 @@ pub mod disk;
 mod fair_semaphore;
 pub mod histogram;
 pub mod host_port;
+pub mod ids;
 mod lock;
 pub mod machine;
 pub mod member_ips;

@@ -61,7 +61,7 @@ pub use diagnostics::Diagnostics;
 pub use diagnostics::program::{FILE_DAMAGED, HostProgram, finding};
 pub use endpoints::Endpoints;
 pub use guard::PasswordSettings;
-pub use ids::{format_cluster_id, format_node_id};
+pub use ids::format_node_id;
 pub use kafka::KafkaState;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
 pub use native::NativeState;

@@ -103,7 +103,7 @@ async fn a_follower_stops_if_its_leader_has_the_same_entry_ids_from_another_run(
     let own = client!(agent).produce(one("foo")).await.unwrap().into_inner().bookmark.unwrap();
     let status = agent.node().monitor().status();
 
-    let cluster_id = agent.identity().cluster_id.to_le_bytes().to_vec().into();
+    let cluster_id = agent.identity().cluster_id.0.to_le_bytes().to_vec().into();
     let heartbeat = raft_v1::AppendRequest {
         route: Some(raft_v1::Route { cluster_id, to: status.node_id, from: 7, group: 0 }),
         leader: Some(raft_v1::Ballot { term: status.term + 1, node_id: 7, committed: true }),

@@ -269,7 +269,7 @@ async fn the_servers_are_this_one_which_leads() {
     let servers = client.get_servers(GetServersRequest {}).await.unwrap().into_inner().servers;
     let [server] = &servers[..] else { panic!("one node, not {servers:?}") };
     assert_eq!(server.id, format!("{:016x}", agent.identity().node_id));
-    assert_eq!(server.cluster_id, format!("{:032x}", agent.identity().cluster_id));
+    assert_eq!(server.cluster_id, agent.identity().cluster_id.to_string());
     assert_eq!(server.rpc_addr, agent.rpc_addr().to_string());
     assert!(server.is_leader && server.role() == Role::Leader && server.term > 0, "{server:?}");
     assert_eq!((server.kept_records, server.appended_records), (2, 2));

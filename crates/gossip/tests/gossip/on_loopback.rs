@@ -1,6 +1,7 @@
 //! Gossip over real sockets on the loopback interface, ten times as fast as in production.
 
 use seedlog_gossip::{Config, Gossip, KEY_BYTES, Keys, Member, Members, StartError, State};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, watch};
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ fn config(node_id: u64, gossip_addr: SocketAddr, join: &[String]) -> Config {
         name: format!("node-{node_id}"),
         rpc_addr: format!("127.0.0.1:{}", 9000 + node_id),
         gossip_addr,
-        cluster_id: 0,
+        cluster_id: ClusterId::NONE,
         joining: true,
         founder: false,
         version: "test".into(),
@@ -150,16 +151,16 @@ async fn a_change_reaches_all_nodes_and_no_node_is_declared_dead() {
         let died = watched.wait_for(|members| members.others.values().any(|known| !known.is_alive())).await;
         died.is_ok()
     });
-    nodes[0].set_cluster_id(77);
+    nodes[0].set_cluster_id(ClusterId(77));
     nodes[0].set_cluster_level(9);
     for node in &nodes[1..] {
         until(node, "the change", |members| {
             let one = &members.get(1).unwrap().member;
-            (one.cluster_id, one.cluster_level) == (77, 9)
+            (one.cluster_id, one.cluster_level) == (ClusterId(77), 9)
         })
         .await;
     }
-    until(&nodes[0], "its own", |members| members.me.cluster_id == 77).await;
+    until(&nodes[0], "its own", |members| members.me.cluster_id == ClusterId(77)).await;
     clock::sleep(10 * PROBE).await;
     assert!(!death.is_finished());
     death.abort();

@@ -7,6 +7,7 @@ use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteReques
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::format::crc32c;
 use seedlog_log::{Identity, RAFT_GROUP};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_state::entry::{CheckedBytes, Entry, EntryId, EntryKind};
 use seedlog_state::history::Bookmark;
 use tonic::Status;
@@ -42,7 +43,7 @@ pub fn verify_checksum(bytes: Bytes, crc: u32) -> Result<CheckedBytes, Malformed
 }
 
 pub fn route(me: Identity, to: u64) -> v1::Route {
-    let cluster_id = Bytes::copy_from_slice(&me.cluster_id.to_le_bytes());
+    let cluster_id = Bytes::copy_from_slice(&me.cluster_id.0.to_le_bytes());
     v1::Route { cluster_id, to, from: me.node_id, group: RAFT_GROUP }
 }
 
@@ -54,7 +55,7 @@ pub fn destination(route: Option<&v1::Route>) -> Result<(Identity, u32), Malform
     let route = require(route, "route")?;
     let cluster_id =
         <[u8; 16]>::try_from(&route.cluster_id[..]).map_err(|_| MalformedMessage { what: "cluster id" })?;
-    Ok((Identity { cluster_id: u128::from_le_bytes(cluster_id), node_id: route.to }, route.group))
+    Ok((Identity { cluster_id: ClusterId(u128::from_le_bytes(cluster_id)), node_id: route.to }, route.group))
 }
 
 pub fn encode_log_id(id: LogId) -> v1::LogId {
@@ -362,7 +363,7 @@ mod tests {
 
     #[test]
     fn a_route_names_its_destination() {
-        let me = Identity { cluster_id: u128::MAX - 1, node_id: 3 };
+        let me = Identity { cluster_id: ClusterId(u128::MAX - 1), node_id: 3 };
         let destined = destination(Some(&route(me, 4))).unwrap();
         assert_eq!(destined, (Identity { node_id: 4, ..me }, 0));
     }

@@ -147,12 +147,13 @@ impl TailLostMarker {
 mod tests {
     use super::*;
     use seedlog_runtime::disk::{OpenMode, SimDisk};
+    use seedlog_runtime::ids::ClusterId;
 
     fn file() -> (SimDisk, TailLostFile) {
         let disk = SimDisk::new(1);
         disk.create_dir_all("/raft/0".as_ref()).unwrap();
         disk.sync_dir("/raft".as_ref()).unwrap();
-        let owner = Identity { cluster_id: 7, node_id: 1 };
+        let owner = Identity { cluster_id: ClusterId(7), node_id: 1 };
         (disk.clone(), TailLostFile::new(Arc::new(disk), "/raft/0".as_ref(), owner))
     }
 
@@ -175,7 +176,7 @@ mod tests {
         damaged.write_all_at(b"nonsense", 0).unwrap();
         assert!(file.exists().unwrap());
         file.set().unwrap();
-        let other = TailLostFile { owner: Identity { cluster_id: 7, node_id: 2 }, ..file };
+        let other = TailLostFile { owner: Identity { cluster_id: ClusterId(7), node_id: 2 }, ..file };
         assert!(other.exists().is_err());
     }
 

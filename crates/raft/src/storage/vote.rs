@@ -115,12 +115,13 @@ fn decode(body: &[u8]) -> Option<(Vote, Identity)> {
 mod tests {
     use super::*;
     use seedlog_runtime::disk::SimDisk;
+    use seedlog_runtime::ids::ClusterId;
 
     #[test]
     fn a_vote_that_is_older_than_the_log_is_refused_unless_the_log_came_from_peers() {
         let disk = SimDisk::new(1);
         disk.create_dir_all("/raft/0".as_ref()).unwrap();
-        let file = VoteFile::new(Arc::new(disk), "/raft/0".as_ref(), Identity { cluster_id: 7, node_id: 1 });
+        let file = VoteFile::new(Arc::new(disk), "/raft/0".as_ref(), Identity { cluster_id: ClusterId(7), node_id: 1 });
         let refused = |last_term| file.check(file.read().unwrap().as_ref(), last_term).map_err(|bad| bad.to_string());
         assert_eq!(refused(0), Ok(()));
         assert!(refused(1).unwrap_err().contains("it is missing"));
@@ -140,7 +141,7 @@ mod tests {
     #[test]
     fn a_vote_comes_back_as_it_was_given() {
         for vote in [Vote::new(3, u64::MAX), Vote::new_committed(u64::MAX, 1)] {
-            let owner = Identity { cluster_id: u128::MAX - 1, node_id: 7 };
+            let owner = Identity { cluster_id: ClusterId(u128::MAX - 1), node_id: 7 };
             let encoded = encode(&vote, owner);
             assert_eq!(decode(&encoded), Some((vote, owner)));
             for end in 0..encoded.len() {

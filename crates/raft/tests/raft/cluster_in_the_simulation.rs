@@ -9,6 +9,7 @@ use seedlog_broker::{Broker, Partition};
 use seedlog_log::values;
 use seedlog_raft::{ChangeError, Node, NodeConfig, NotReadyReason, Peer, ProposeError, Role};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::rpc::{Listener, Services};
 use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_stalled_disk, set_versions};
 use seedlog_runtime::{clock, select};
@@ -101,7 +102,7 @@ impl Machine {
 
 async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
     let listener = Listener::bind(address(node_id)).await.unwrap();
-    let mut config = NodeConfig::new(node_id, 7, address(node_id));
+    let mut config = NodeConfig::new(node_id, ClusterId(7), address(node_id));
     config.bootstrap = node_id == 1;
     // Node 4 is node 3 with a new disk.
     config.node_name = format!("node-{}", node_id.min(NODES));
@@ -209,7 +210,7 @@ async fn a_leader_that_cannot_commit_takes_a_limited_backlog_although_its_caller
     let node = cut.node().await;
     NetSim::current().clog_node(cut.id);
     let proposing = Handle::current().get_node(cut.id).unwrap().spawn(async move {
-        let fitting = (NodeConfig::new(1, 7, "").in_flight_bytes_max >> 20) / 8 * 7;
+        let fitting = (NodeConfig::new(1, ClusterId(7), "").in_flight_bytes_max >> 20) / 8 * 7;
         let mut taken = 0;
         while taken <= fitting
             && Partition::of_default_topic(&node).propose(vec![Bytes::from(vec![0; 1 << 20])]).await.is_ok()

@@ -6,12 +6,13 @@ use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{ChangeError, Node, NodeConfig, ProposeError, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk, OpenMode, RealDisk};
+use seedlog_runtime::ids::ClusterId;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 fn config() -> NodeConfig {
-    let mut config = NodeConfig::new(1, 7, "127.0.0.1:8400");
+    let mut config = NodeConfig::new(1, ClusterId(7), "127.0.0.1:8400");
     // Small segments, so that a trim can free some.
     config.log.segment_bytes_max = 2048;
     config.log.index_rows_max = 16;

@@ -12,7 +12,6 @@ use super::query::{Query, number};
 use super::records::RecordOut;
 use super::schemas;
 use crate::call::{Call, CallStream};
-use crate::ids::format_cluster_id;
 use crate::native::NativeState;
 use crate::native::consume::PartitionConsumer;
 use crate::native::consume_stream::consume_stream;
@@ -75,7 +74,7 @@ pub async fn tail(
 
     let mut id = EventId {
         next_offset: request.offset,
-        cluster: format_cluster_id(service.cluster_id()),
+        cluster: service.cluster_id().to_string(),
         topic_id: consumer.reader.topic_id,
         bookmark: service.bookmark(),
     };

@@ -9,7 +9,6 @@ use super::operations;
 use super::replicas::declared_factor;
 use super::topic_id::{resolve_uuid, uuid};
 use super::versions::ClientSoftware;
-use crate::ids::format_cluster_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
@@ -86,7 +85,7 @@ pub async fn metadata(
     let brokers = Brokers::for_caller(service, is_authorized);
     let mut response = MetadataResponse {
         brokers: listed_for(service, software, &brokers),
-        cluster_id: is_authorized.then(|| format_cluster_id(service.cluster_id())),
+        cluster_id: is_authorized.then(|| service.cluster_id().to_string()),
         controller_id: brokers.leader_id,
         ..MetadataResponse::default()
     };
@@ -221,7 +220,7 @@ pub async fn describe_cluster(
         ..DescribeClusterResponse::default()
     };
     if is_authorized {
-        response.cluster_id = format_cluster_id(service.cluster_id());
+        response.cluster_id = service.cluster_id().to_string();
     }
     if request.include_authorized_operations {
         response.authorized_operations = operations::of_cluster(service);

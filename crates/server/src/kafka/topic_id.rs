@@ -21,7 +21,7 @@ pub struct ResolvedTopic {
 }
 
 pub fn uuid(service: &Service, id: TopicId) -> Uuid {
-    let prefix = service.cluster_id() & !Uuid::from(TopicId::MAX);
+    let prefix = service.cluster_id().0 & !Uuid::from(TopicId::MAX);
     prefix | Uuid::from(id)
 }
 

@@ -1,7 +1,7 @@
 //! Metrics about the cluster as this node sees it: its Raft state, the progress of its peers, and gossip.
 
 use super::page::MetricsPage;
-use crate::ids::{format_cluster_id, format_node_id};
+use crate::ids::format_node_id;
 use crate::service::{GossipView, Service};
 use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};
@@ -10,7 +10,7 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
     let node = service.monitor();
     let status = node.status();
     let node_id = format_node_id(status.node_id);
-    let cluster_id = format_cluster_id(service.cluster_id());
+    let cluster_id = service.cluster_id().to_string();
     page.info("node", "The ids of this node and its cluster", ["node_id", "cluster_id"], [node_id, cluster_id]);
     add_position(page, &status);
 

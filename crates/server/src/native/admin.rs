@@ -90,7 +90,7 @@ fn address_to_add(service: &Service, node_id: u64) -> Result<Option<Peer>, ApiEr
         Some(Server { cluster_id, .. }) if cluster_id.is_empty() => {
             Err(refused("belongs to no cluster yet".to_owned()))
         }
-        Some(Server { cluster_id, .. }) if cluster_id != crate::ids::format_cluster_id(service.cluster_id()) => {
+        Some(Server { cluster_id, .. }) if cluster_id != service.cluster_id().to_string() => {
             Err(refused(format!("belongs to another cluster, {cluster_id}")))
         }
         Some(Server { name, rpc_addr, feature_level, .. }) => {

@@ -3,7 +3,6 @@
 //! The first response announces the index at which the backup ends. If requested entries have been purged, the stream
 //! sends a checkpoint in their place and continues after it.
 
-use crate::ids::format_cluster_id;
 use crate::service::Service;
 use bytes::BytesMut;
 use futures_util::Stream;
@@ -51,7 +50,7 @@ async fn send(
     responses: &mpsc::Sender<Result<BackupResponse, ApiError>>,
 ) -> Result<(), ApiError> {
     let (mut end_index, confirmed) = node.backup_end().await.map_err(|error| service.read_error(error, ""))?;
-    let cluster_id = format_cluster_id(service.cluster_id());
+    let cluster_id = service.cluster_id().to_string();
     let mut response = BackupResponse { cluster_id, end_index, confirmed, ..BackupResponse::default() };
     let mut next = from_index;
     // A send fails only if the client has disconnected, which needs no error.

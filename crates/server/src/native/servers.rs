@@ -3,12 +3,13 @@
 use crate::diagnostics::Diagnostics;
 use crate::diagnostics::erasure::overdue_erasure;
 use crate::diagnostics::held_back::held_back;
-use crate::ids::{format_cluster_id, format_node_id};
+use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{AccessControl, GetServersResponse, Role, Server};
 use seedlog_auth::Acl;
 use seedlog_raft::{NotReadyReason, Status, SyncLatency};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::memory::Budget;
 use std::time::Duration;
 
@@ -128,7 +129,7 @@ pub fn parse_node_id(id: &str) -> Result<u64, ApiError> {
 
 /// Lists the applied membership. This node is always included, without a role if it is not a member yet. Counts and
 /// indexes are set only for this node, since it does not know those of the others.
-fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
+fn servers(status: &Status, cluster_id: ClusterId, rpc_addr: &str) -> Vec<Server> {
     let listed = |node_id: u64, name: &str, rpc_addr: &str, role: Role| {
         let server = Server {
             id: format_node_id(node_id),
@@ -136,7 +137,7 @@ fn servers(status: &Status, cluster_id: u128, rpc_addr: &str) -> Vec<Server> {
             rpc_addr: rpc_addr.to_owned(),
             is_leader: role == Role::Leader,
             role: role.into(),
-            cluster_id: format_cluster_id(cluster_id),
+            cluster_id: cluster_id.to_string(),
             cluster_feature_level: status.level.0,
             ..Server::default()
         };
@@ -205,7 +206,7 @@ mod tests {
             members: members.collect(),
             joint_target_voters: None,
         };
-        servers(&status, 1, "here:1")
+        servers(&status, ClusterId(1), "here:1")
     }
 
     fn listed(leader_id: Option<u64>, members: &[(u64, bool)]) -> Vec<(u64, Role, bool)> {

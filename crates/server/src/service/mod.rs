@@ -28,6 +28,7 @@ use seedlog_auth::Acl;
 use seedlog_broker::{Broker, BrokerStatus};
 use seedlog_raft::Monitor;
 use seedlog_runtime::clock::Instant;
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
@@ -66,7 +67,7 @@ pub struct Service {
 
 /// The identity and the settings of a node, as its calls need them.
 pub struct ServiceConfig {
-    pub cluster_id: u128,
+    pub cluster_id: ClusterId,
     /// The address that the node advertises.
     pub rpc_addr: String,
     /// The addresses that it advertises to external clients.
@@ -123,7 +124,7 @@ impl Service {
 
     /// Records the cluster id that the caller expects, if any. After a mismatch, [`Service::check_cluster`] fails.
     pub(crate) fn expecting_cluster(self, cluster: Option<&str>) -> Service {
-        let other = cluster.filter(|id| u128::from_str_radix(id, 16) != Ok(self.cluster_id()));
+        let other = cluster.filter(|id| id.parse() != Ok(self.cluster_id()));
         // The id is truncated because the error message quotes it.
         Service { other_cluster: other.map(|id| format!("{id:.64}").into()).or(self.other_cluster), ..self }
     }
@@ -132,10 +133,7 @@ impl Service {
     /// If the caller expects another cluster.
     pub(crate) fn check_cluster(&self) -> Result<(), ApiError> {
         let Some(expected) = &self.other_cluster else { return Ok(()) };
-        Err(ApiError::OtherCluster {
-            expected_cluster: expected.to_string(),
-            cluster: format!("{:032x}", self.cluster_id()),
-        })
+        Err(ApiError::OtherCluster { expected_cluster: expected.to_string(), cluster: self.cluster_id().to_string() })
     }
 
     /// The addresses to advertise to this gRPC client, if it connects from outside the nodes' network.
@@ -206,7 +204,7 @@ impl Service {
         &self.shared.guarded_broker
     }
 
-    pub(crate) fn cluster_id(&self) -> u128 {
+    pub(crate) fn cluster_id(&self) -> ClusterId {
         self.shared.config.cluster_id
     }
 

@@ -141,7 +141,7 @@ fn print_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) 
             "data_dir": data_dir.display().to_string(),
             "node_name": node_name,
             "node_id": format!("{node_id:016x}"),
-            "cluster_id": format!("{cluster_id:032x}"),
+            "cluster_id": cluster_id.to_string(),
             "pid": std::process::id(),
         });
         output::json(&ready)?;

@@ -105,7 +105,7 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
     let RestoreSummary { cluster_id: old, topics, lacking, aborted, users, acls, time_ms, .. } = restored;
     let as_json = json!({
         "data_dir": dir.display().to_string(),
-        "cluster_id": format!("{:032x}", founded.cluster_id),
+        "cluster_id": founded.cluster_id.to_string(),
         "node_id": format!("{:016x}", founded.node_id),
         "old_cluster_id": old,
         "topics": report::topics_json(&topics),

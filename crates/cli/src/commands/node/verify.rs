@@ -75,7 +75,7 @@ fn compare(root: &Path, other: PathBuf) -> Result<DirComparison, Failure> {
     let own = cluster_of(root)?;
     let theirs = cluster_of(&other)?;
     if own != theirs {
-        let why = format!("it belongs to the cluster {theirs:032x}, and {} to {own:032x}", root.display());
+        let why = format!("it belongs to the cluster {theirs}, and {} to {own}", root.display());
         return Err(not_checked(&other, why));
     }
 

@@ -12,6 +12,7 @@ use madsim::runtime::{Handle, NodeHandle, Runtime};
 use madsim::task::NodeId;
 use rand::RngExt;
 use seedlog_gossip::{Config, Gossip, KEY_BYTES, Keys, Member, Members, State, nonce_of};
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::sim::{Skew, keyed_rng, observe_datagrams, set_seed, set_skew, set_udp_duplication};
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, watch};
@@ -139,7 +140,7 @@ impl World {
             name: format!("node-{node_id}"),
             rpc_addr: format!("10.0.0.{ip}:8400"),
             gossip_addr: address(ip).parse().unwrap(),
-            cluster_id: 0,
+            cluster_id: ClusterId::NONE,
             joining: true,
             founder: false,
             version: "test".into(),
@@ -241,7 +242,7 @@ fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
             world.partition(&[1, 2], &[3, 4, 5], false);
             world.kill(4);
             clock::sleep(20 * SECOND).await;
-            world.nodes[&1].gossip.set_cluster_id(9);
+            world.nodes[&1].gossip.set_cluster_id(ClusterId(9));
             world.start(4, 44, &[address(2)]).await;
             clock::sleep(10 * SECOND).await;
             world

@@ -88,11 +88,11 @@ fn datagrams_that_arrive_twice_and_late_change_nothing() {
         let id = world.kill(3);
         world.run_again(id, 3, 3, &[address(1)]).await;
         world.all_see_all(5 * SECOND).await;
-        world.nodes[&1].gossip.set_cluster_id(7);
+        world.nodes[&1].gossip.set_cluster_id(ClusterId(7));
         world.kill(3);
         world.all_see(3, "dead", 12 * SECOND).await;
         assert_eq!(world.seen(" dead ").len(), 4);
-        assert!([2, 4, 5].iter().all(|id| world.members(*id).get(1).unwrap().member.cluster_id == 7));
+        assert!([2, 4, 5].iter().all(|id| world.members(*id).get(1).unwrap().member.cluster_id == ClusterId(7)));
         world
     });
 }
@@ -142,13 +142,13 @@ fn a_change_reaches_all_nodes_despite_loss_and_no_node_is_declared_dead() {
         let world = World::five().await;
         lose(0.1);
         for (node_id, cluster_id) in [(1, 70), (2, 70), (1, 71), (3, 70), (4, 70)] {
-            world.nodes[&node_id].gossip.set_cluster_id(cluster_id);
+            world.nodes[&node_id].gossip.set_cluster_id(ClusterId(cluster_id));
             clock::sleep(SECOND / 7).await;
         }
         let want = |world: &World| {
             EVERYWHERE.iter().all(|id| {
                 let members = world.members(*id);
-                let ids: Vec<u128> = members.alive().iter().map(|member| member.cluster_id).collect();
+                let ids: Vec<u128> = members.alive().iter().map(|member| member.cluster_id.0).collect();
                 ids == [71, 70, 70, 70, 0]
             })
         };
@@ -206,7 +206,7 @@ fn a_node_that_just_changed_still_sees_the_only_other_one_die() {
         world.all_see_all(5 * SECOND).await;
         clock::sleep(3 * SECOND).await;
         world.kill(2);
-        world.nodes[&1].gossip.set_cluster_id(7);
+        world.nodes[&1].gossip.set_cluster_id(ClusterId(7));
         world.all_see(2, "dead", 8 * SECOND).await;
         world
     });

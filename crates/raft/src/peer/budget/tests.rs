@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::Identity;
+use seedlog_runtime::ids::ClusterId;
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::limits::GROUP_BYTES_MAX;
@@ -17,7 +18,7 @@ use seedlog_state::limits::GROUP_BYTES_MAX;
 const LAST: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
 
 fn route() -> Option<v1::Route> {
-    Some(wire::route(Identity { cluster_id: u128::MAX, node_id: u64::MAX }, u64::MAX))
+    Some(wire::route(Identity { cluster_id: ClusterId(u128::MAX), node_id: u64::MAX }, u64::MAX))
 }
 
 fn entry(payload: Bytes) -> Entry {

@@ -75,7 +75,7 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
     let founded = new.finish(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
     let json_output = json!({
         "data_dir": to.display().to_string(),
-        "cluster_id": format!("{:032x}", founded.cluster_id),
+        "cluster_id": founded.cluster_id.to_string(),
         "node_id": format!("{:016x}", founded.node_id),
         "survivor": survivor.as_json(),
     });
@@ -99,7 +99,7 @@ fn confirm() -> Result<(), Failure> {
 fn next_steps(dir: &Path, founded: Identity, survivor: &SurvivingNode) -> String {
     format!(
         "\
-{dir} holds the first node of the new cluster {cluster_id:032x}, with {records} records.
+{dir} holds the first node of the new cluster {cluster_id}, with {records} records.
 
 1. Move this directory to the place of the old one, or set --data-dir, and start the node with its previous settings.
    It accepts writes once a majority of the nodes in --bootstrap-expect has joined, or at once without this setting.

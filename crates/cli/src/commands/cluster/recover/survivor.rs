@@ -76,7 +76,7 @@ impl SurvivingNode {
     pub fn as_json(&self) -> Value {
         let SurvivingNode { identity, stopped, end, .. } = self;
         json!({
-            "cluster_id": format!("{:032x}", identity.cluster_id),
+            "cluster_id": identity.cluster_id.to_string(),
             "node_id": format!("{:016x}", identity.node_id),
             "name": self.name_and_addr().0,
             "last_term": end.last.map(|last| last.term),
