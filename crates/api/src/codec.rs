@@ -2,6 +2,7 @@
 //!
 //! An empty record takes two bytes on the wire but hundreds in memory, so an 8 MiB message could decode to a gigabyte.
 
+use crate::ELEMENTS_MAX;
 use prost::Message;
 use std::marker::PhantomData;
 use tonic::Status;
@@ -11,7 +12,7 @@ use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 /// Messages below this size are not checked, because they cannot take much memory.
 const CHECKED_FROM_BYTES: usize = 64 << 10;
 /// How much memory the fields of a message may take, besides their bytes.
-const FIELDS_BYTES_MAX: usize = crate::ELEMENTS_MAX * NESTED_BYTES[0];
+const FIELDS_BYTES_MAX: usize = ELEMENTS_MAX * NESTED_BYTES[0];
 /// The estimated memory of a nested message by depth: first that of a record, then that of a header within it.
 const NESTED_BYTES: [usize; 2] = [256, 64];
 

@@ -1,6 +1,7 @@
 //! Converts between `log.v1.Record` and the records of a batch.
 
 use crate::ApiError;
+use crate::ELEMENTS_MAX;
 use crate::v1::{Header, Record, StoredBatch};
 use bytes::Bytes;
 use seedlog_records::{BadBatch, Batch, Builder, Compression};
@@ -48,14 +49,14 @@ impl StoredBatch {
     pub fn decode_records(&self) -> Result<Vec<Record>, BadBatch> {
         let batch = Batch::parse(self.batch.clone())?;
         let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
-        let mut decoded = Vec::with_capacity(crate::ELEMENTS_MAX.min(batch.count() as usize));
+        let mut decoded = Vec::with_capacity(ELEMENTS_MAX.min(batch.count() as usize));
         for record in records.iter_from(self.skip) {
             decoded.push(self.record(record?, |part| records.bytes().slice_ref(part)));
         }
         Ok(decoded)
     }
 
-    /// As [`StoredBatch::decode_records`], but stops after [`ELEMENTS_MAX`](crate::ELEMENTS_MAX) records and headers,
+    /// As [`StoredBatch::decode_records`], but stops after [`ELEMENTS_MAX`] records and headers,
     /// and advances `skip` past them. A small batch can hold a million records, which take 20 times the memory when
     /// they are decoded. Returns no records if none are left.
     ///
@@ -68,12 +69,12 @@ impl StoredBatch {
         }
 
         let records = batch.records(DECOMPRESSED_BYTES_MAX)?;
-        let mut decoded = Vec::with_capacity(crate::ELEMENTS_MAX.min(batch.count() as usize));
+        let mut decoded = Vec::with_capacity(ELEMENTS_MAX.min(batch.count() as usize));
         let mut elements = 0;
         let mut next_delta = batch.span();
         for record in records.iter_from(self.skip) {
             let record = record?;
-            if elements >= crate::ELEMENTS_MAX {
+            if elements >= ELEMENTS_MAX {
                 next_delta = record.offset_delta;
                 break;
             }

@@ -1,8 +1,8 @@
 //! The external addresses of the nodes, and the rules that decide which clients are given them.
 //!
 //! A client behind a load balancer or a port mapping cannot reach the addresses that the nodes use among themselves, so
-//! it is told the configured [`ClientAddrs`] instead. If the node has an external port, the port at
-//! which the client arrived decides. With a single port, the node has to guess. See docs/guides/kafka.md#addresses.
+//! it is told the configured [`ClientAddrs`] instead. If the node has an external port, the port at which the client
+//! arrived decides. With a single port, the node has to guess. See docs/guides/kafka.md#addresses.
 
 use seedlog_runtime::host_port::{HostPort, is_host_name};
 use seedlog_runtime::network::{is_loopback, is_neighbour};

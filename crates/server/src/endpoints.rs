@@ -4,8 +4,10 @@
 //! Once the log is open, the same ports and connections serve the full API.
 
 use crate::grpc::admission::{authenticator, guard};
-use crate::service::Service;
+use crate::native::survey::serve_reports;
+use crate::service::{Service, exchange_usage};
 use crate::stage::{NodeStage, ServingNode};
+use crate::{grpc, kafka};
 use seedlog_api::ApiError;
 use seedlog_auth::Acl;
 use seedlog_raft::RepairCounters;
@@ -50,7 +52,7 @@ impl Endpoints {
             NodeStage::Serving(_) => ApiError::NoLeader.into(),
         };
         let services = add(self.guarded_services(None)).refuse_others(Arc::new(refusal));
-        self.services.send(crate::grpc::add_standard_services(services, None, self.healthy.subscribe()));
+        self.services.send(grpc::add_standard_services(services, None, self.healthy.subscribe()));
     }
 
     /// Returns an empty set of gRPC services with authentication and access control. `service` is `None` during
@@ -78,14 +80,13 @@ impl Endpoints {
     /// Ends the startup stage. From now on, the listeners serve all client APIs and the services that `add` registers.
     pub fn open(self, node: ServingNode, add: impl FnOnce(Services) -> Services) {
         let service = node.service.clone();
-        let all_services =
-            crate::grpc::add_api_services(add(self.guarded_services(Some(service.clone()))), node.clone())
-                .with_kafka(crate::kafka::server(service.clone(), node.kafka.clone()));
+        let all_services = grpc::add_api_services(add(self.guarded_services(Some(service.clone()))), node.clone())
+            .with_kafka(kafka::server(service.clone(), node.kafka.clone()));
         let Endpoints { stage, services, healthy, .. } = self;
-        services.send(crate::grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
-        crate::grpc::spawn_health_reporter(service.clone(), healthy);
-        crate::native::survey::serve_reports(&service, node.diagnostics.clone());
-        spawn_restarting("announcements", move || crate::service::exchange_usage(service.clone()));
+        services.send(grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
+        grpc::spawn_health_reporter(service.clone(), healthy);
+        serve_reports(&service, node.diagnostics.clone());
+        spawn_restarting("announcements", move || exchange_usage(service.clone()));
         #[cfg(feature = "http")]
         spawn_samplers(&node);
         stage.send(NodeStage::Serving(node));

@@ -10,12 +10,15 @@
 //! |---|---|
 //! | `endpoints.rs` | what the listeners serve |
 //! | `grpc/`, `http/` | the two transports of `log.v1`; `http/` also has the web UI |
+//! | `stage.rs` | the state that the transports serve |
 //! | `native/`, `kafka/` | the handlers of `log.v1`; the connections and handlers of the Kafka protocol |
 //! | `metrics/`, `diagnostics/` | readiness, the status of consumer groups, and the findings of `seedlog doctor` |
 //! | `batches/`, `read.rs`, `write.rs` | the checks of a batch, and the paths of a record |
+//! | `decoding/` | keys and values with a schema, as JSON |
 //! | `topics/`, `groups.rs`, `transactions.rs`, `access/`, `quotas.rs` | what the protocols share of each feature |
 //! | `service/` | the context of a call: its caller, permissions and quotas |
 //! | `guard/`, `usage/` | logins and access decisions; what the clients use of this node |
+//! | `call.rs`, `error.rs`, `limits.rs` | the metrics and trace of a call, its errors, and its size limits |
 //!
 //! "The book" in this crate is *Distributed Services with Go*, whose clients work with this API.
 

@@ -4,8 +4,7 @@
 //! searches in `batches/` and `native/search/` also read through this module. A Kafka fetch reads all its partitions
 //! together (`kafka/fetch/read.rs`), and comes here only for those that need a repair or a retry.
 
-use crate::service::Service;
-use crate::service::TargetPartition;
+use crate::service::{Service, TargetPartition};
 use seedlog_api::{ApiError, v1};
 use seedlog_auth::Permission;
 use seedlog_broker::{Partition, PartitionRead};

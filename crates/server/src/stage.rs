@@ -2,6 +2,8 @@
 
 use crate::diagnostics::Diagnostics;
 use crate::kafka::KafkaState;
+#[cfg(feature = "http")]
+use crate::metrics;
 use crate::native::NativeState;
 use crate::service::Service;
 use seedlog_raft::RepairCounters;
@@ -44,8 +46,8 @@ impl NodeStage {
     pub fn metrics_text(&self) -> futures_util::future::BoxFuture<'_, String> {
         Box::pin(async move {
             match self {
-                NodeStage::Starting { counters, .. } => crate::metrics::while_starting(counters).to_text(),
-                NodeStage::Serving(node) => crate::metrics::page(&node.service, &node.diagnostics).await.to_text(),
+                NodeStage::Starting { counters, .. } => metrics::while_starting(counters).to_text(),
+                NodeStage::Serving(node) => metrics::page(&node.service, &node.diagnostics).await.to_text(),
             }
         })
     }

@@ -1,6 +1,7 @@
-//! Merges the reports of several nodes. The membership comes from the best informed one, normally the leader's, and each
-//! node's details come from its own.
+//! Merges the reports of several nodes. The membership comes from the best informed one, normally the leader's, and
+//! each node's details come from its own.
 
+use crate::rounded_age;
 use crate::v1::{GetServersResponse, Gossip, Liveness, Role, Server, SurveyServersResponse};
 use std::fmt;
 
@@ -201,5 +202,5 @@ fn gossip_text(gossip: &Gossip) -> String {
     if !matches!(liveness, Liveness::Left | Liveness::Dead) {
         return liveness.name().to_owned();
     }
-    format!("{} for {}", liveness.name(), crate::rounded_age(gossip.gone_ms))
+    format!("{} for {}", liveness.name(), rounded_age(gossip.gone_ms))
 }

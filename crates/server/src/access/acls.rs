@@ -1,10 +1,7 @@
 //! The handlers of `CreateAcls`, `ListAcls`, `DeleteAcls` and `CheckAccess` in `log.v1.AdminService`. An `Acl` message
 //! of the API corresponds to a [`Binding`] in the replicated state.
 
-use crate::access::change_access;
-use crate::access::check_bindings_apply;
-use crate::access::read_access;
-use crate::access::required_acl;
+use super::{change_access, check_bindings_apply, read_access, required_acl};
 use crate::error::malformed;
 use crate::service::Service;
 use seedlog_api::v1::{

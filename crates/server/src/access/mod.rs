@@ -1,4 +1,4 @@
-//! The administration of users and ACLs. gRPC and the Kafka protocol read and change them through this file.
+//! The administration of users and ACLs. All protocols read and change them through this file.
 
 pub(crate) mod acls;
 pub(crate) mod users;

@@ -1,8 +1,7 @@
 //! The handlers of `SetUser`, `ListUsers` and `DeleteUser` in `log.v1.AdminService`. Users are part of the replicated
 //! state, which stores SCRAM credentials instead of their passwords.
 
-use crate::access::change_access;
-use crate::access::read_access;
+use super::{change_access, read_access};
 use crate::error::malformed;
 use crate::service::Service;
 use rand::RngExt as _;

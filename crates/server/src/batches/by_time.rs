@@ -3,8 +3,8 @@
 //!
 //! Producer timestamps need not ascend, so a lookup has to scan batches, usually those of one segment.
 
-use crate::batches::decode::inspect_batch;
-use crate::batches::scan::{BatchScan, ScannedBatch};
+use super::decode::inspect_batch;
+use super::scan::{BatchScan, ScannedBatch};
 use crate::read::{Reader, while_running};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_records::Batch;

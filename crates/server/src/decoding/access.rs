@@ -3,8 +3,7 @@
 //! A producer can name any schema id in a record, so the permission to read the record is not enough. The schema must
 //! also have a subject that names a topic that the caller may read, or no topic at all.
 
-use crate::service::Service;
-use crate::service::name_or_default;
+use crate::service::{Service, name_or_default};
 use seedlog_api::check_topic_name;
 use seedlog_auth::{EVERY_TOPIC, Permission};
 use seedlog_schemas::{RegistryView, SchemaRegistry, SubjectFilter};

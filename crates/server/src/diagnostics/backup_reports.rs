@@ -1,7 +1,7 @@
 //! `log.v1.AdminService.ReportBackup`. Only the client knows whether a backup has reached its target, so it tells the
 //! node, whose metrics then feed the alerts on backups. Prometheus remembers them across restarts.
 
-use crate::diagnostics::Diagnostics;
+use super::Diagnostics;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ReportBackupRequest, ReportBackupResponse};

@@ -1,6 +1,6 @@
 //! Turns the leader's compaction problems into findings, which tell an operator what is wrong and what to do.
 
-use crate::diagnostics::program::finding;
+use super::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_broker::{CompactionProblem, CompactionStatus};
 use std::collections::BTreeMap;

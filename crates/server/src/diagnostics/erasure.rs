@@ -1,7 +1,7 @@
 //! Reports deleted records that miss the deadline of their erasure. Only the leader does, which knows why.
 
-use crate::diagnostics::held_back::held_back;
-use crate::diagnostics::program::finding;
+use super::held_back::held_back;
+use super::program::finding;
 use crate::service::Service;
 use seedlog_api::v1::{Certainty, Finding};
 

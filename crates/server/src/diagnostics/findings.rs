@@ -1,7 +1,7 @@
 //! Derives findings from the status of this node. A finding describes a problem and gives advice; `seedlog doctor`
 //! shows them.
 
-use crate::diagnostics::program::finding;
+use super::program::finding;
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_raft::{Monitor, NotReadyReason, SyncLatency};
 use seedlog_runtime::supervisor::panic_counts;

@@ -1,7 +1,7 @@
 //! Detects problems of consumer groups for `seedlog doctor`. The checks use the replicated state, so all nodes report
 //! the same findings.
 
-use crate::diagnostics::program::finding;
+use super::program::finding;
 use crate::groups::{by_topic, partition_progress};
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_state::groups::{Group, Groups, REBALANCES_KEPT};

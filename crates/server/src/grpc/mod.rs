@@ -3,27 +3,30 @@
 
 pub(crate) mod admission;
 #[cfg(not(madsim))]
-pub(crate) mod health;
-pub(crate) mod leader_hint;
+mod health;
+mod leader_hint;
 #[cfg(not(madsim))]
-pub(crate) mod message_limit;
+mod message_limit;
 #[cfg(not(madsim))]
-pub(crate) mod quota_gate;
+mod quota_gate;
 #[cfg(not(madsim))]
-pub(crate) mod reflection;
+mod reflection;
 
+use crate::access::{acls, users};
 use crate::call::{self, Call, Method};
 use crate::diagnostics::Diagnostics;
-use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
-use crate::native;
-use crate::native::NativeState;
+use crate::diagnostics::backup_reports::report_backup;
+use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX, group_request_bytes_max};
 use crate::native::backup::backup;
 use crate::native::consume::PartitionConsumer;
 use crate::native::consume_stream::consume_stream;
 use crate::native::produce_stream::run_produce_stream;
 use crate::native::scrub::scrub;
+use crate::native::{self, NativeState};
+use crate::quotas;
 use crate::service::Service;
 use crate::stage::ServingNode;
+use crate::topics::defaults;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use prost::Message;
@@ -53,9 +56,9 @@ pub fn add_api_services(services: Services, node: ServingNode) -> Services {
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     #[cfg(not(madsim))]
-    let log = crate::grpc::message_limit::PerMethodSizeLimit(log);
+    let log = message_limit::PerMethodSizeLimit(log);
     #[cfg(not(madsim))]
-    let log = crate::grpc::quota_gate::QuotaGate { inner: log, service: service.clone() };
+    let log = quota_gate::QuotaGate { inner: log, service: service.clone() };
     let undecodable = move |path: &str| {
         if let Some(method) = Method::from_path(path) {
             service.begin_call(method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
@@ -64,7 +67,7 @@ pub fn add_api_services(services: Services, node: ServingNode) -> Services {
     services
         .on_undecodable(Arc::new(undecodable))
         .add(log)
-        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(crate::limits::group_request_bytes_max()))
+        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(group_request_bytes_max()))
         .add(AdminServer::new(grpc).max_decoding_message_size(SMALL_REQUEST_BYTES_MAX))
 }
 
@@ -246,11 +249,11 @@ impl Admin for GrpcHandler {
     }
 
     async fn get_topic_defaults(&self, request: Request<GetTopicDefaultsRequest>) -> Reply<GetTopicDefaultsResponse> {
-        self.unary_with_hint(Method::GetTopicDefaults, request, crate::topics::defaults::get_topic_defaults).await
+        self.unary_with_hint(Method::GetTopicDefaults, request, defaults::get_topic_defaults).await
     }
 
     async fn set_topic_defaults(&self, request: Request<SetTopicDefaultsRequest>) -> Reply<SetTopicDefaultsResponse> {
-        self.unary_with_hint(Method::SetTopicDefaults, request, crate::topics::defaults::set_topic_defaults).await
+        self.unary_with_hint(Method::SetTopicDefaults, request, defaults::set_topic_defaults).await
     }
 
     async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Reply<DeleteTopicResponse> {
@@ -266,23 +269,23 @@ impl Admin for GrpcHandler {
     }
 
     async fn set_user(&self, request: Request<SetUserRequest>) -> Reply<SetUserResponse> {
-        self.unary_with_hint(Method::SetUser, request, crate::access::users::set_user).await
+        self.unary_with_hint(Method::SetUser, request, users::set_user).await
     }
 
     async fn list_users(&self, request: Request<ListUsersRequest>) -> Reply<ListUsersResponse> {
-        self.unary_with_hint(Method::ListUsers, request, crate::access::users::list_users).await
+        self.unary_with_hint(Method::ListUsers, request, users::list_users).await
     }
 
     async fn delete_user(&self, request: Request<DeleteUserRequest>) -> Reply<DeleteUserResponse> {
-        self.unary_with_hint(Method::DeleteUser, request, crate::access::users::delete_user).await
+        self.unary_with_hint(Method::DeleteUser, request, users::delete_user).await
     }
 
     async fn set_quota(&self, request: Request<SetQuotaRequest>) -> Reply<SetQuotaResponse> {
-        self.unary_with_hint(Method::SetQuota, request, crate::quotas::set_quota).await
+        self.unary_with_hint(Method::SetQuota, request, quotas::set_quota).await
     }
 
     async fn list_quotas(&self, request: Request<ListQuotasRequest>) -> Reply<ListQuotasResponse> {
-        self.unary_with_hint(Method::ListQuotas, request, crate::quotas::list_quotas).await
+        self.unary_with_hint(Method::ListQuotas, request, quotas::list_quotas).await
     }
 
     async fn list_clients(&self, request: Request<ListClientsRequest>) -> Reply<ListClientsResponse> {
@@ -297,19 +300,19 @@ impl Admin for GrpcHandler {
     }
 
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
-        self.unary_with_hint(Method::CreateAcls, request, crate::access::acls::create_acls).await
+        self.unary_with_hint(Method::CreateAcls, request, acls::create_acls).await
     }
 
     async fn list_acls(&self, request: Request<ListAclsRequest>) -> Reply<ListAclsResponse> {
-        self.unary_with_hint(Method::ListAcls, request, crate::access::acls::list_acls).await
+        self.unary_with_hint(Method::ListAcls, request, acls::list_acls).await
     }
 
     async fn delete_acls(&self, request: Request<DeleteAclsRequest>) -> Reply<DeleteAclsResponse> {
-        self.unary_with_hint(Method::DeleteAcls, request, crate::access::acls::delete_acls).await
+        self.unary_with_hint(Method::DeleteAcls, request, acls::delete_acls).await
     }
 
     async fn check_access(&self, request: Request<CheckAccessRequest>) -> Reply<CheckAccessResponse> {
-        self.unary_with_hint(Method::CheckAccess, request, crate::access::acls::check_access).await
+        self.unary_with_hint(Method::CheckAccess, request, acls::check_access).await
     }
 
     async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
@@ -344,9 +347,7 @@ impl Admin for GrpcHandler {
     }
 
     async fn report_backup(&self, request: Request<ReportBackupRequest>) -> Reply<ReportBackupResponse> {
-        let report = async |service: &Service, request| {
-            crate::diagnostics::backup_reports::report_backup(service, &self.diagnostics, request)
-        };
+        let report = async |service: &Service, request| report_backup(service, &self.diagnostics, request);
         let (_, response) = self.unary(Method::ReportBackup, false, request, report).await;
         Ok(Response::new(wire(response?)?))
     }

@@ -77,8 +77,8 @@ impl AllowedHosts {
         }
 
         let by_address = match host.parse::<IpAddr>() {
-            // DNS rebinding needs a host name, so an IP address is safe. Health checks and Prometheus
-            // often use the address.
+            // DNS rebinding needs a host name, so an IP address is safe. Health checks and Prometheus often use the
+            // address.
             Ok(ip) => !self.loopback || ip.to_canonical().is_loopback(),
             Err(_) => host == "localhost",
         };

@@ -3,11 +3,10 @@
 use super::body::{self, NO_BODY};
 use super::failure::HttpError;
 use super::hosts::AllowedHosts;
-use super::large_body;
 use super::query::Query;
 use super::{
-    access, activity, admin, chapter_1, clients, diagnose, events, groups, health, login, openapi, producers, records,
-    response, schemas, search, servers, topics, transactions, web_ui,
+    access, activity, admin, chapter_1, clients, diagnose, events, groups, health, large_body, login, openapi,
+    producers, records, response, schemas, search, servers, topics, transactions, web_ui,
 };
 use crate::call::{self, Call};
 use crate::metrics;

@@ -3,10 +3,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::access::change_access;
-use crate::access::check_bindings_apply;
-use crate::access::read_access;
-use crate::access::required_acl;
+use crate::access::{change_access, check_bindings_apply, read_access, required_acl};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{

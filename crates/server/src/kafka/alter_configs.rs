@@ -6,11 +6,8 @@ use super::duplicates::DuplicateKeys;
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topics;
-use crate::topics::configs::check_config;
-use crate::topics::configs::key_named;
-use crate::topics::defaults::DefaultChanges;
-use crate::topics::defaults::change_defaults;
-use crate::topics::defaults::check_default;
+use crate::topics::configs::{check_config, key_named};
+use crate::topics::defaults::{DefaultChanges, change_defaults, check_default};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -62,7 +59,8 @@ async fn alter_one(
     if resource.kind == Resource::BROKER && resource.name.is_empty() {
         return alter_defaults(handler, configs, base, validate_only).await;
     }
-    // A broker has no settings to delete. `kafka-reassign-partitions --verify` clears the throttles of each in this way.
+    // A broker has no settings to delete. `kafka-reassign-partitions --verify` clears the throttles of each in this
+    // way.
     if resource.kind == Resource::BROKER && configs.iter().all(|config| config.operation == ConfigChange::DELETE) {
         return alter_defaults(handler, &[], &TopicChange::default(), true).await;
     }

@@ -55,8 +55,9 @@ impl Brokers {
         }
     }
 
-    /// The voters at one address, such as that of a load balancer. A client cannot choose its node there, so the brokers
-    /// have no racks, and are numbered from 0. The first one leads, so that clients need not notice an election.
+    /// The voters at one address, such as that of a load balancer. A client cannot choose its node there, so the
+    /// brokers have no racks, and are numbered from 0. The first one leads, so that clients need not notice an
+    /// election.
     fn behind(self, address: &str) -> Brokers {
         let live_count = self.voters.iter().filter(|id| self.is_listed(**id)).count().max(1) as i32;
         Brokers {

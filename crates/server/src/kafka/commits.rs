@@ -23,8 +23,8 @@ const GROUP_ERROR_FROM_VERSION: i16 = 2;
 /// From this version on, the sender of an OffsetCommit request may use the consumer protocol.
 const MEMBER_EPOCH_FROM_VERSION: i16 = 9;
 
-/// The sender of a commit. A consumer that assigns its partitions itself has no generation. With the consumer protocol, it
-/// still sends a member id, which the group does not know.
+/// The sender of a commit. A consumer that assigns its partitions itself has no generation. With the consumer protocol,
+/// it still sends a member id, which the group does not know.
 pub fn committer(
     handler: &Handler,
     group: &str,

@@ -3,7 +3,6 @@
 //! A Produce request is proposed while earlier ones wait for the disk. Any other request begins when all earlier ones
 //! have their responses. A malformed request closes the connection, because the protocol has no response for it.
 
-use super::KafkaState;
 use super::awaited_offsets::AwaitedOffsets;
 use super::fetch::{self, FetchState, FetchingClient};
 use super::frame::{Frame, protocol_error};
@@ -16,7 +15,7 @@ use super::throttle::Throttle;
 use super::turns::ConnectionTurns;
 use super::versions::{self, ClientSoftware};
 use super::{
-    acls, alter_configs, commits, consumer_heartbeat, create_topics, delete_offsets, describe_configs,
+    KafkaState, acls, alter_configs, commits, consumer_heartbeat, create_topics, delete_offsets, describe_configs,
     describe_consumer_groups, describe_transactions, groups, members, metadata, offsets, quorum, quotas, redirects,
     replicas, topics, transactions, users,
 };

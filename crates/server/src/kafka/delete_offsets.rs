@@ -1,6 +1,7 @@
 //! OffsetDelete (KIP-496): removes a group's offsets of topics that none of its members subscribes to.
 
 use super::error::KafkaError;
+use super::groups::confirmed_members;
 use super::handler::Handler;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
@@ -25,7 +26,7 @@ async fn delete_offsets(
     request: OffsetDeleteRequest,
 ) -> Result<Vec<ByTopic<CommitResult>>, KafkaError> {
     let group = handler.open_group(Permission::DELETE, &request.group).await?;
-    let members = super::groups::confirmed_members(handler, &request.group).await?;
+    let members = confirmed_members(handler, &request.group).await?;
     let members = members.ok_or_else(|| KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::Unknown))?;
     let subscribed = match &members {
         Members::Classic(generation) => subscribed_topics(generation, &request.topics)?,

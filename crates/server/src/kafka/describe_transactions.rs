@@ -1,6 +1,7 @@
 //! ListTransactions, DescribeTransactions and DescribeProducers. The node catches up with the leader before it answers
 //! them.
 
+use super::brokers::is_coordinator;
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
@@ -55,7 +56,7 @@ pub async fn list(handler: &mut Handler, request: ListTransactionsRequest) -> Li
     let unknown = states.iter().filter(|state| !STATES.contains(state));
     let unknown_states = unknown.map(|state| (*state).to_owned()).collect();
     let mut response = ListTransactionsResponse { unknown_states, ..ListTransactionsResponse::default() };
-    if !super::brokers::is_coordinator(service) {
+    if !is_coordinator(service) {
         return response;
     }
 

@@ -3,6 +3,7 @@
 //! Members are reported from the replicated state, not from the coordinator's memory. A new classic member therefore
 //! appears only after all members have joined and the new generation is committed.
 
+use super::brokers::is_coordinator;
 use super::duplicates::distinct;
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
@@ -35,7 +36,7 @@ pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGrou
         let error = handler.report_code(error.with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE));
         return ListGroupsResponse { error, ..ListGroupsResponse::default() };
     }
-    if !super::brokers::is_coordinator(service) {
+    if !is_coordinator(service) {
         return ListGroupsResponse::default();
     }
 

@@ -3,8 +3,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::quotas::change_quotas;
-use crate::quotas::read_quotas;
+use crate::quotas::{change_quotas, read_quotas};
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;

@@ -1,11 +1,12 @@
 //! Decides which node serves a consumer, by naming a preferred read replica in the response to a fetch (KIP-392).
 //!
 //! The leader sends a consumer with a `client.rack` to a follower in that rack. It sends a consumer without one to the
-//! followers while it is far behind, so that it does not saturate the network link that the leader needs for replication.
+//! followers while it is far behind, so that it does not saturate the network link that the leader needs for
+//! replication.
 //!
-//! A follower sends a consumer back to the leader once it has caught up, unless they share a rack, and sends all consumers
-//! back when it has fallen behind itself. It names the leader instead of returning an error, after which franz-go would
-//! stay.
+//! A follower sends a consumer back to the leader once it has caught up, unless they share a rack, and sends all
+//! consumers back when it has fallen behind itself. It names the leader instead of returning an error, after which
+//! franz-go would stay.
 
 use super::KafkaState;
 use super::brokers::{Brokers, single_address};
@@ -28,13 +29,14 @@ const REDIRECT_FROM_VERSION: i16 = 11;
 const BACKLOG_BYTES_MIN: u64 = 8 << 20;
 /// The minimum time between two redirects of the same partition to a follower, on one connection.
 const REDIRECT_INTERVAL_MIN: Duration = Duration::from_secs(60);
-/// How long the redirects of backlogs are suspended after a client comes back at the same offset, which suggests that it
-/// cannot reach the followers.
+/// How long the redirects of backlogs are suspended after a client comes back at the same offset, which suggests that
+/// it cannot reach the followers.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(900);
 /// How long a follower serves a partition after its consumer has reached the end, or has ignored a redirect. librdkafka
 /// pauses for half a second when it returns, which a consumer that stops at the end should not have to wait for.
 const RETURN_DELAY: Duration = Duration::from_secs(1);
-/// A consumer that ignores its return to the leader fetches again at once. After this long, it has come for a new replay.
+/// A consumer that ignores its return to the leader fetches again at once. After this long, it has come for a new
+/// replay.
 const NEW_VISIT_AFTER: Duration = Duration::from_secs(5);
 /// The memory of a partition in [`Redirects`].
 const REDIRECT_BYTES: usize = 64;
@@ -78,7 +80,8 @@ pub enum ReadRoute {
     ToRack(Followers),
     /// To followers, if they have a backlog.
     ToFollowers(Followers),
-    /// To the leader, if they have caught up. A consumer that is far behind in total has rewound, or is still replaying.
+    /// To the leader, if they have caught up. A consumer that is far behind in total has rewound, or is still
+    /// replaying.
     ToLeader {
         is_far_behind: bool,
     },
@@ -146,7 +149,8 @@ impl ReadRoute {
 
 impl Followers {
     /// Picks round-robin. A client sends one fetch at a time to each broker, so it can then process one response while
-    /// another follower reads the next. The Java client ignores a broker that is not an online replica of the partition.
+    /// another follower reads the next. The Java client ignores a broker that is not an online replica of the
+    /// partition.
     fn pick(&self, kafka: &KafkaState, read: PartitionRead) -> Option<i32> {
         let mut usable = self.brokers.replicas(read.declared_factor, read.number);
         usable.retain(|id| self.ids.contains(id) && self.brokers.is_listed(*id));

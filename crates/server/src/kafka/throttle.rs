@@ -3,8 +3,7 @@
 //! the response, and a waiting connection holds no memory that others need.
 
 use super::frame::protocol_error;
-use crate::service::RECHECK_INTERVAL;
-use crate::service::Service;
+use crate::service::{RECHECK_INTERVAL, Service};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::ByteReader;
 use seedlog_runtime::select;

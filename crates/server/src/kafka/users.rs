@@ -4,8 +4,7 @@ use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::access::change_access;
-use crate::access::read_access;
+use crate::access::{change_access, read_access};
 use seedlog_auth::{Permission, scram};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{

@@ -26,8 +26,8 @@ impl ClientSoftware {
         self.is_librdkafka() || self.has_name("apache-kafka-java")
     }
 
-    /// Whether the library is known to keep brokers with the same address apart. librdkafka 2.0 takes them for one broker
-    /// whose id keeps changing, and stops working. Its bindings may send any name.
+    /// Whether the library is known to keep brokers with the same address apart. librdkafka 2.0 takes them for one
+    /// broker whose id keeps changing, and stops working. Its bindings may send any name.
     pub fn identifies_brokers_by_id(&self) -> bool {
         ["apache-kafka-java", "sarama", "kgo"].into_iter().any(|name| self.has_name(name))
     }

@@ -2,8 +2,7 @@
 
 use super::page::MetricsPage;
 use crate::service::Service;
-use crate::usage::ThrottleCounters;
-use crate::usage::node_limits;
+use crate::usage::{ThrottleCounters, node_limits};
 use seedlog_shares::ShareUsage;
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -1,6 +1,7 @@
 //! Generates the reference of metrics from the help texts of a scrape.
 
 use super::{build, groups, topics};
+use crate::stage::ServingNode;
 use crate::testing::serving;
 use seedlog_reference::{Markdown, code, sentence};
 
@@ -37,7 +38,7 @@ fn section_at(metric: &str) -> Option<String> {
 
 #[tokio::test]
 async fn metrics() {
-    let crate::ServingNode { service, diagnostics, .. } = serving().await;
+    let ServingNode { service, diagnostics, .. } = serving().await;
     let mut scrape = build(&service, &diagnostics, None);
     topics::add_partitions(&mut scrape, "default", &[]);
     service.open_cluster().unwrap().shutdown().await;

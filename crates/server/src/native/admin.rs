@@ -1,6 +1,6 @@
 //! The calls of `log.v1.AdminService` that change the cluster: its members, its leader and its feature level.
 
-use crate::native::servers;
+use super::servers;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -13,8 +13,7 @@ use seedlog_state::FeatureLevel;
 /// Removes a node from the membership.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be
-/// removed.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be removed.
 pub async fn remove_server(service: &Service, request: RemoveServerRequest) -> Result<RemoveServerResponse, ApiError> {
     let membership = service.open_cluster()?.membership();
     let node_id = servers::parse_node_id(&request.id)?;
@@ -39,8 +38,7 @@ pub async fn raise_feature_level(
 /// Transfers the leadership to the given voter, or lets the leader choose one if the id is empty.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the leadership may or may not
-/// have moved.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the leadership may or may not have moved.
 pub async fn transfer_leader(
     service: &Service,
     request: TransferLeaderRequest,
@@ -60,8 +58,7 @@ pub async fn transfer_leader(
 /// Replaces a member by another node.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be
-/// replaced.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be replaced.
 pub async fn replace_server(
     service: &Service,
     request: ReplaceServerRequest,

@@ -1,11 +1,10 @@
 //! `log.v1.Consume`: a single read from one partition, which optionally waits for records (a long poll). The streaming
 //! variant in `consume_stream.rs` builds on this module.
 
+use super::NativeState;
 use crate::limits::{READ_BYTES_MAX, READ_RECORDS_MAX};
-use crate::native::NativeState;
 use crate::read::{ReadLimits, Reader, record_count_from};
-use crate::service::ClientQuota;
-use crate::service::Service;
+use crate::service::{ClientQuota, Service};
 use seedlog_api::ApiError;
 use seedlog_api::v1::{ConsumeRequest, ConsumeResponse, Record, Start, StoredBatch};
 use seedlog_auth::Permission;
@@ -296,13 +295,15 @@ impl ResponseShape {
 #[cfg(all(test, feature = "http"))]
 mod tests {
     use super::*;
+    use crate::stage::ServingNode;
+    use crate::testing::serving;
     use seedlog_runtime::memory::accounts;
     use seedlog_runtime::rpc::Caller;
 
     #[tokio::test]
     async fn the_read_of_a_connection_that_must_close_ends_and_keeps_no_batches() {
         let caller = Caller { account: accounts().open(), ..Caller::default() };
-        let crate::ServingNode { service, native, .. } = crate::testing::serving().await;
+        let ServingNode { service, native, .. } = serving().await;
         let service = service.called_by(Some(&caller));
         assert!(consume(&service, &native, ConsumeRequest::default()).await.is_ok());
         caller.account.close();

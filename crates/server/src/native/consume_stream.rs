@@ -8,7 +8,7 @@
 //! the topic is deleted, and UNAVAILABLE when the node stops or is out of service. An offset past the end is no error:
 //! the stream waits until the partition reaches it.
 
-use crate::native::consume::{ChargedResponse, PartitionConsumer, ResponseField, ResponseShape, is_start_trimmed};
+use super::consume::{ChargedResponse, PartitionConsumer, ResponseField, ResponseShape, is_start_trimmed};
 use crate::read::while_serving;
 use crate::usage::traffic::OpenTail;
 use futures_util::Stream;

@@ -5,6 +5,8 @@ use crate::diagnostics::findings::findings;
 use crate::diagnostics::held_back::held_back;
 use crate::diagnostics::program::finding;
 use crate::diagnostics::{Diagnostics, compaction, group_findings};
+#[cfg(feature = "http")]
+use crate::metrics;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -78,7 +80,7 @@ pub async fn diagnose(
     }
     #[cfg(feature = "http")]
     if request.with_details {
-        response.metrics = crate::metrics::page(service, diagnostics).await.to_text();
+        response.metrics = metrics::page(service, diagnostics).await.to_text();
     }
     // Read the clock last, so that the client can compare it with its own as accurately as possible.
     response.clock_ms = clock::wall_ms();

@@ -5,8 +5,8 @@ use crate::diagnostics::Diagnostics;
 use crate::error::malformed;
 use crate::groups::{by_topic, describe, partition_progress};
 use crate::limits::LIST_PAGE_BYTES;
-use crate::service::Service;
-use crate::service::bookmark_message;
+use crate::service::{AuthorizedTopic, Service, bookmark_message};
+#[cfg(feature = "http")]
 use crate::transactions::blocking_transactions;
 use prost::Message as _;
 use seedlog_api::ApiError;
@@ -262,11 +262,7 @@ fn committer(request: &CommitOffsetsRequest) -> Result<Committer, ApiError> {
 
 /// Checks an offset to commit, and returns the id of its partition. An offset past the end is refused, because the
 /// group would skip future records.
-fn check_offset(
-    opened: &crate::service::AuthorizedTopic<'_>,
-    topic: &Topic,
-    given: &PartitionOffset,
-) -> Result<PartitionId, ApiError> {
+fn check_offset(opened: &AuthorizedTopic<'_>, topic: &Topic, given: &PartitionOffset) -> Result<PartitionId, ApiError> {
     let partition = opened.partition_of(topic, Some(given.partition))?.partition;
     let (first, next) = partition.local_range().map_err(|_| opened.deleted())?;
     if given.offset > next {

@@ -1,13 +1,11 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
+use super::NativeState;
+use super::partitioning::{self, RoundRobin};
 use crate::batches::decode::inspect_batch;
 use crate::batches::valid_batch::ValidBatch;
 use crate::error::malformed;
-use crate::native::NativeState;
-use crate::native::partitioning::{self, RoundRobin};
-use crate::service::Service;
-use crate::service::bookmark_message;
-use crate::service::{AuthorizedTopic, TargetPartition};
+use crate::service::{AuthorizedTopic, Service, TargetPartition, bookmark_message};
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, DEFAULT_TOPIC, encode};
@@ -40,8 +38,7 @@ pub(crate) struct ValidProduceRequest<'a> {
 /// committed.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be
-/// in the log.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be in the log.
 pub async fn produce(
     service: &Service,
     native: &NativeState,
@@ -233,6 +230,8 @@ fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiErr
 mod tests {
     use super::*;
     use crate::limits::Limits;
+    use crate::stage::ServingNode;
+    use crate::testing::serving;
     use seedlog_api::ELEMENTS_MAX;
     use seedlog_api::v1::{Header, Record};
 
@@ -364,7 +363,7 @@ mod tests {
     async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one() {
         use seedlog_state::{Command, Outcome};
 
-        let crate::ServingNode { service, native, .. } = crate::testing::serving().await;
+        let ServingNode { service, native, .. } = serving().await;
         let write = || produce(&service, &native, ProduceRequest { topic: "orders".into(), ..one(record(1)) });
         let old_id = write().await.unwrap().topic_id;
         // The deletion is proposed first, and is not applied yet when the write looks for its topic.

@@ -11,12 +11,10 @@
 //! **Topics.** A topic name is resolved with the leader at its first use, and refers to that topic for the rest of the
 //! stream. Retrying on a recreated topic, as a single write does, could reorder the records.
 
+use super::NativeState;
+use super::produce::{produce_response, validate};
 use crate::call::{Call, Method};
-use crate::native::NativeState;
-use crate::native::produce::produce_response;
-use crate::native::produce::validate;
-use crate::service::Service;
-use crate::service::TargetPartition;
+use crate::service::{Service, TargetPartition};
 use crate::write::{ProposedWrite, Write};
 use futures_util::{Stream, StreamExt as _};
 use seedlog_api::v1::{ProduceRequest, ProduceResponse};

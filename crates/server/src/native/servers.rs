@@ -1,8 +1,8 @@
 //! `log.v1.Log.GetServers`: the members of the cluster, and the other nodes that gossip knows.
 
-use crate::diagnostics::Diagnostics;
 use crate::diagnostics::erasure::overdue_erasure;
 use crate::diagnostics::held_back::held_back;
+use crate::diagnostics::{Diagnostics, compaction, findings};
 use crate::ids::{format_cluster_id, format_node_id};
 use crate::service::Service;
 use seedlog_api::ApiError;
@@ -53,11 +53,10 @@ pub fn known_servers(service: &Service, diagnostics: &Diagnostics) -> GetServers
     for server in &mut servers {
         if server.id == format_node_id(status.node_id) {
             server.disk_free_bytes = disk_free_bytes;
-            server.problems = crate::diagnostics::findings::problems(service.monitor());
+            server.problems = findings::problems(service.monitor());
             server.problems.extend(diagnostics.program.as_ref().and_then(|program| program.damaged_file()));
-            let compaction = crate::diagnostics::compaction::findings(&service.broker_status().compaction(), |topic| {
-                service.may_see_topic(topic)
-            });
+            let compaction =
+                compaction::findings(&service.broker_status().compaction(), |topic| service.may_see_topic(topic));
             server.problems.extend(compaction.into_iter().map(|finding| finding.what));
             server.problems.extend(overdue_erasure(service).map(|it| format!("{}: {}", it.what, it.advice)));
             server.held_back = held_back(service);

@@ -1,10 +1,9 @@
-//! `SurveyServers` in `log.v1.AdminService`, which collects what each member says of itself, and this node's own reports
-//! to the others.
+//! `SurveyServers` in `log.v1.AdminService`, which collects what each member says of itself, and this node's own
+//! reports to the others.
 
 use super::clients::own_clients;
+use super::servers::{known_servers, use_callers_addrs};
 use crate::diagnostics::Diagnostics;
-use crate::native::servers::known_servers;
-use crate::native::servers::use_callers_addrs;
 use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;

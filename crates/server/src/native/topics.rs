@@ -2,13 +2,9 @@
 
 use crate::batches::by_time::timestamp_ms_max;
 use crate::limits::LIST_PAGE_BYTES;
-use crate::service::AuthorizedTopic;
-use crate::service::Service;
-use crate::topics::configs::check_config;
-use crate::topics::configs::describe_configs;
-use crate::topics::configs::key_named;
-use crate::topics::trim::check_no_open_transaction_before;
-use crate::topics::trim::trim_partition;
+use crate::service::{AuthorizedTopic, Service};
+use crate::topics::configs::{check_config, describe_configs, key_named};
+use crate::topics::trim::{check_no_open_transaction_before, trim_partition};
 use crate::transactions::blocking_transactions;
 use prost::Message as _;
 use seedlog_api::ApiError;
@@ -28,8 +24,7 @@ const NO_CLEANUP: &str = "none";
 /// Creates a topic with the given settings.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be
-/// made.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the change may or may not be made.
 pub async fn create_topic(service: &Service, request: CreateTopicRequest) -> Result<CreateTopicResponse, ApiError> {
     let opened = service.open(Permission::CREATE, &request.topic)?;
     let settings = parse_change(service, request.settings)?;

@@ -1,4 +1,4 @@
-//! Translates errors with what the node knows: why it is not ready, its bookmark and its members.
+//! Adds what the node knows to the errors of `error.rs`: why it is not ready, its bookmark and its members.
 
 use super::Service;
 use super::open::name_or_default;

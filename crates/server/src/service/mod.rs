@@ -1,8 +1,8 @@
 //! [`Service`], the context in which the requests of all protocols are handled.
 //!
 //! It has the identity of one caller, and what every protocol needs to serve it: the broker behind its permission
-//! checks (`open.rs`), the node's limits, and its meters. The handlers are functions that take a `Service`, and the
-//! state of their own folder if they need it.
+//! checks (`open.rs`), and the node's limits and usage counters. A handler is a function that takes a `Service` and,
+//! if it needs one, the state of its own module, such as `NativeState`.
 
 mod auto_create;
 mod bookmarks;
@@ -51,7 +51,7 @@ pub struct GossipView {
 /// Returns the current [`GossipView`]. It is a callback because this crate does not depend on `gossip`.
 pub type GossipViewSource = Box<dyn Fn() -> GossipView + Send + Sync>;
 
-/// The API of one node, for one caller. Cheap to clone.
+/// One caller's access to this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Service {
     shared: Arc<SharedServiceState>,
@@ -99,7 +99,7 @@ impl Service {
         }))
     }
 
-    /// A source of this service without a caller, for a callback that must not keep the node alive.
+    /// For callbacks that must not keep the node alive: the result gives an anonymous service while the node exists.
     pub(crate) fn weak(&self) -> impl Fn() -> Option<Service> + Send + Sync + use<> {
         let shared = Arc::downgrade(&self.shared);
         move || shared.upgrade().map(Service::without_caller)

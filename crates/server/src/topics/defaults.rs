@@ -1,9 +1,7 @@
 //! Reads and changes the cluster's defaults for topic settings, for all APIs.
 
-use super::configs::key_named;
+use super::configs::{check_config, describe_configs, key_named};
 use crate::service::Service;
-use crate::topics::configs::check_config;
-use crate::topics::configs::describe_configs;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
     GetTopicDefaultsRequest, GetTopicDefaultsResponse, Retention, SetTopicDefaultsRequest, SetTopicDefaultsResponse,

@@ -1,4 +1,4 @@
-//! Topic logic that the handlers in `native/` and `kafka/` share: settings, their defaults, and trims.
+//! What the handlers in `native/` and `kafka/` share about topics: settings, their defaults, and trims.
 
 pub(crate) mod configs;
 pub(crate) mod defaults;

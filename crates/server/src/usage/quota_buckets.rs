@@ -1,4 +1,5 @@
-//! [`QuotaBuckets`]: a token bucket for each client that has a quota. It also counts what the client uses on other nodes.
+//! [`QuotaBuckets`]: a token bucket for each client that has a quota. It also counts what the client uses on other
+//! nodes.
 
 use seedlog_api::raft_v1::QuotaUsage;
 use seedlog_runtime::Mutex;

@@ -112,8 +112,8 @@ impl FetchCursors {
         self.topics.push(topic);
     }
 
-    /// Takes a view of the state and updates the cursors from it. Those whose topic is deleted or whose offset is out of
-    /// range become errors. Returns `None` if the request has no readable topic.
+    /// Takes a view of the state and updates the cursors from it. Those whose topic is deleted or whose offset is out
+    /// of range become errors. Returns `None` if the request has no readable topic.
     pub async fn take_view(&mut self, handler: &Handler) -> Option<ReadView> {
         let view = self.update()?;
         if self.parts.iter().flatten().all(FetchCursor::is_in_range) {

@@ -122,9 +122,9 @@ fn sort_fairly(parts: &mut [&mut CursorOrError], first: Option<PartitionId>) {
     }
 }
 
-/// The read has found only a gap, such as aborted or compacted records. A client advances only when it receives a batch,
-/// and Kafka Streams, Connect and Flink wait until they reach the end offset. So this adds a control batch at the last
-/// offset of the gap.
+/// The read has found only a gap, such as aborted or compacted records. A client advances only when it receives a
+/// batch, and Kafka Streams, Connect and Flink wait until they reach the end offset. So this adds a control batch at
+/// the last offset of the gap.
 fn add_gap_marker(cursor: &mut FetchCursor, size: &mut ResponseSize) {
     let marker = Batch::commit_marker();
     size.bytes += marker.bytes().len();
@@ -142,7 +142,8 @@ struct FetchRead<'a> {
 }
 
 impl FetchRead<'_> {
-    /// Reads the partitions that still have unread records, and room for them. Returns whether any of them has advanced.
+    /// Reads the partitions that still have unread records, and room for them. Returns whether any of them has
+    /// advanced.
     async fn read_once(&mut self, parts: &mut [&mut CursorOrError]) -> bool {
         let mut parts: Vec<&mut CursorOrError> =
             parts.iter_mut().map(|part| &mut **part).filter(|part| needs_read(part) && self.has_room(part)).collect();
