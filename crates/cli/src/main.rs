@@ -1,5 +1,5 @@
-//! The entry point of the `seedlog` program: parses the command line (`command_line/`), sets up logging, and dispatches to a
-//! module in `commands/`. Results go to stdout, everything else to stderr.
+//! The entry point of the `seedlog` program: parses the command line (`command_line/`), sets up logging, and dispatches
+//! to a module in `commands/`. Results go to stdout, everything else to stderr.
 
 mod args;
 mod command_line;

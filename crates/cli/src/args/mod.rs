@@ -1,4 +1,4 @@
-//! Reads the values of flags that several commands have.
+//! Reads and checks the values of flags, and prints sizes and times in the form in which flags take them.
 
 pub mod escapes;
 pub mod local_path;

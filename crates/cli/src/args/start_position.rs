@@ -1,6 +1,6 @@
 //! Where `seedlog consume` starts in each partition.
 
-use crate::args::moment::{self, Moment};
+use super::moment::{self, Moment};
 use std::str::FromStr;
 
 /// The value of `--from`.

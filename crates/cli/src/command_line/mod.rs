@@ -4,6 +4,10 @@ pub mod other_tools;
 #[cfg(test)]
 mod reference;
 
+use crate::commands::{
+    acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
+    mirror, node, produce, profile, quota, status, topic, transaction, user,
+};
 use crate::connect::Connection;
 use crate::logs::LogFormat;
 use crate::output::Output;
@@ -70,18 +74,18 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a local broker or cluster, for tests and to try out seedlog
-    Dev(crate::commands::dev::DevArgs),
+    Dev(dev::DevArgs),
     /// Run a node as a service
-    Agent(crate::commands::agent::args::AgentArgs),
+    Agent(agent::args::AgentArgs),
     /// Append the lines of a file or of stdin as records
-    Produce(crate::commands::produce::ProduceArgs),
+    Produce(produce::ProduceArgs),
     /// Print or search the records of a topic
-    Consume(crate::commands::consume::args::ConsumeArgs),
+    Consume(consume::args::ConsumeArgs),
     /// Show the health of the cluster and of each node
-    #[command(after_help = crate::commands::status::HELP)]
+    #[command(after_help = status::HELP)]
     Status(Connection),
     /// Diagnose a cluster or a node, and suggest fixes
-    Doctor(crate::commands::doctor::DoctorArgs),
+    Doctor(doctor::DoctorArgs),
     /// Create, list, describe, change, empty or delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -116,178 +120,178 @@ pub enum Command {
     #[command(subcommand)]
     Debug(DebugCommand),
     /// Copy the topics of another cluster into this one
-    Mirror(crate::commands::mirror::MirrorArgs),
+    Mirror(mirror::MirrorArgs),
     /// Create and show certificates, keys and policy files
-    Certs(crate::commands::certs::CertsArgs),
+    Certs(certs::CertsArgs),
     /// Save and choose the addresses and credentials of clusters
     #[command(subcommand)]
-    Profile(crate::commands::profile::ProfileCommand),
+    Profile(profile::ProfileCommand),
     /// Measure produce and consume throughput and latency
-    Bench(crate::commands::bench::args::BenchArgs),
+    Bench(bench::args::BenchArgs),
     /// Serve the Metacontroller hooks that create a Kubernetes service for each pod
     #[command(hide = true)]
-    K8sHook(crate::commands::k8s_hook::HookArgs),
+    K8sHook(k8s_hook::HookArgs),
     /// Print a completion script for a shell
     #[command(hide = true)]
-    Completions(crate::commands::completions::CompletionsArgs),
+    Completions(completions::CompletionsArgs),
     /// Print a man page
     #[command(hide = true)]
-    Man(crate::commands::completions::ManArgs),
+    Man(completions::ManArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum TopicCommand {
     /// Create a topic
-    Create(crate::commands::topic::settings::CreateArgs),
+    Create(topic::settings::CreateArgs),
     /// List topics and their sizes
-    #[command(after_help = crate::commands::topic::show::LIST_HELP)]
+    #[command(after_help = topic::show::LIST_HELP)]
     List(Connection),
     /// Show a topic's settings and partition offsets
-    Describe(crate::commands::topic::show::DescribeArgs),
+    Describe(topic::show::DescribeArgs),
     /// Change a topic's retention or partitions, or make it writable
     #[command(aliases = ["alter-config", "alter"])]
-    Set(crate::commands::topic::settings::SetArgs),
+    Set(topic::settings::SetArgs),
     /// Show or set the retention and message size of topics without their own
-    Defaults(crate::commands::topic::defaults::DefaultsArgs),
+    Defaults(topic::defaults::DefaultsArgs),
     /// Delete the records before an offset
-    Trim(crate::commands::topic::delete::TrimArgs),
+    Trim(topic::delete::TrimArgs),
     /// Delete all records, and keep the topic
     #[command(aliases = ["purge", "truncate"])]
-    Empty(crate::commands::topic::delete::EmptyArgs),
+    Empty(topic::delete::EmptyArgs),
     /// Delete one key from a compacted topic
-    DeleteKey(crate::commands::topic::delete_key::DeleteKeyArgs),
+    DeleteKey(topic::delete_key::DeleteKeyArgs),
     /// Reject writes from producers that have been replaced
-    Fence(crate::commands::topic::settings::FenceArgs),
+    Fence(topic::settings::FenceArgs),
     /// Delete a topic with all its records
-    Delete(crate::commands::topic::delete::DeleteArgs),
+    Delete(topic::delete::DeleteArgs),
     /// The same as `seedlog consume`
     #[command(hide = true)]
-    Consume(Box<crate::commands::consume::args::ConsumeArgs>),
+    Consume(Box<consume::args::ConsumeArgs>),
     /// The same as `seedlog produce --topic TOPIC`
     #[command(hide = true)]
-    Produce(Box<crate::command_line::other_tools::TopicProduce>),
+    Produce(Box<other_tools::TopicProduce>),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List consumer groups and their lag
-    #[command(after_help = crate::commands::group::show::LIST_HELP)]
+    #[command(after_help = group::show::LIST_HELP)]
     List(Connection),
     /// Show a group's members, and its committed offset and lag for each partition
-    Describe(crate::commands::group::show::DescribeArgs),
+    Describe(group::show::DescribeArgs),
     /// Reset a group's offsets
     #[command(alias = "reset-offsets")]
-    Seek(crate::commands::group::seek::SeekArgs),
+    Seek(group::seek::SeekArgs),
     /// Delete an empty group and its committed offsets
-    Delete(crate::commands::group::delete::DeleteArgs),
+    Delete(group::delete::DeleteArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
     /// List open transactions
-    #[command(after_help = crate::commands::transaction::LIST_HELP)]
+    #[command(after_help = transaction::LIST_HELP)]
     List(Connection),
     /// Abort an open transaction that holds back consumers
-    Abort(crate::commands::transaction::AbortArgs),
+    Abort(transaction::AbortArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
     /// Add a user, or replace its password
     #[command(alias = "create")]
-    Add(crate::commands::user::AddArgs),
+    Add(user::AddArgs),
     /// List the users
-    #[command(after_help = crate::commands::user::LIST_HELP)]
+    #[command(after_help = user::LIST_HELP)]
     List(Connection),
     /// Delete a user and its ACLs, and disconnect its clients
-    Delete(crate::commands::user::DeleteArgs),
+    Delete(user::DeleteArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
     /// List the clients of all nodes by user, client id and host
-    #[command(after_help = crate::commands::client::LIST_HELP)]
+    #[command(after_help = client::LIST_HELP)]
     List(Connection),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum QuotaCommand {
     /// Limit how fast a user or a client id may write and read
-    Set(crate::commands::quota::SetArgs),
+    Set(quota::SetArgs),
     /// List the quotas
-    #[command(after_help = crate::commands::quota::LIST_HELP)]
+    #[command(after_help = quota::LIST_HELP)]
     List(Connection),
     /// Remove the quota of a user or a client id
-    Delete(crate::commands::quota::DeleteArgs),
+    Delete(quota::DeleteArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum AclCommand {
     /// Grant access to a user or a certificate
     #[command(alias = "create")]
-    Allow(crate::commands::acl::change::AllowArgs),
+    Allow(acl::change::AllowArgs),
     /// Remove ACLs
-    Remove(crate::commands::acl::change::RemoveArgs),
+    Remove(acl::change::RemoveArgs),
     /// List the ACLs that are stored in the cluster
-    List(crate::commands::acl::show::ListArgs),
+    List(acl::show::ListArgs),
     /// Show which rule allows a request, or that none does
-    Check(crate::commands::acl::show::CheckArgs),
+    Check(acl::show::CheckArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the nodes with their roles and replication lag
-    #[command(after_help = crate::commands::cluster::nodes::HELP)]
+    #[command(after_help = cluster::nodes::HELP)]
     Nodes(Connection),
     /// Remove a node from the cluster
-    Remove(crate::commands::cluster::change::RemoveArgs),
+    Remove(cluster::change::RemoveArgs),
     /// Replace a voter with another node
-    Replace(crate::commands::cluster::change::ReplaceArgs),
+    Replace(cluster::change::ReplaceArgs),
     /// Transfer leadership to another node
-    TransferLeader(crate::commands::cluster::change::TransferLeaderArgs),
+    TransferLeader(cluster::change::TransferLeaderArgs),
     /// Raise the cluster's feature level after upgrading all nodes
-    RaiseLevel(crate::commands::cluster::change::RaiseLevelArgs),
+    RaiseLevel(cluster::change::RaiseLevelArgs),
     /// Erase all deleted records from the disks now
-    EraseDeleted(crate::commands::cluster::erasure::EraseDeletedArgs),
+    EraseDeleted(cluster::erasure::EraseDeletedArgs),
     /// Show whether deleted records are still on the disks, or set when they are erased
-    Erasure(crate::commands::cluster::erasure::ErasureArgs),
+    Erasure(cluster::erasure::ErasureArgs),
     /// Create a new cluster from a surviving node after a permanent loss of quorum
-    Recover(crate::commands::cluster::recover::RecoverArgs),
+    Recover(cluster::recover::RecoverArgs),
     /// The same as `seedlog status`
-    #[command(hide = true, alias = "info", after_help = crate::commands::status::HELP)]
+    #[command(hide = true, alias = "info", after_help = status::HELP)]
     Health(Connection),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Check whether a node responds
-    #[command(after_help = crate::commands::node::ping::HELP)]
+    #[command(after_help = node::ping::HELP)]
     Ping(Connection),
     /// Check the log of a running node and repair damage
-    #[command(after_help = crate::commands::node::scrub::HELP)]
+    #[command(after_help = node::scrub::HELP)]
     Scrub(Connection),
     /// Check the data directory of a stopped node (read-only)
-    Verify(crate::commands::node::verify::VerifyArgs),
+    Verify(node::verify::VerifyArgs),
     /// Show or change the log levels of running nodes
-    LogLevel(crate::commands::node::log_level::LogLevelArgs),
+    LogLevel(node::log_level::LogLevelArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     /// Take an incremental backup to a directory or a bucket
-    Create(crate::commands::backup::BackupArgs),
+    Create(backup::BackupArgs),
     /// Check the integrity of a backup
-    Verify(crate::commands::backup::verify::VerifyBackupArgs),
+    Verify(backup::verify::VerifyBackupArgs),
     /// Restore a backup into a new cluster
-    Restore(crate::commands::backup::restore::RestoreArgs),
+    Restore(backup::restore::RestoreArgs),
 }
 
 #[derive(Debug, Subcommand)]
 pub enum DebugCommand {
     /// Collect diagnostics for a bug report into one file
-    Bundle(crate::commands::debug::bundle::DebugBundleArgs),
+    Bundle(debug::bundle::DebugBundleArgs),
     /// Print the requests in a node's trace files as span trees with timings
-    Trace(crate::commands::debug::trace::TraceArgs),
+    Trace(debug::trace::TraceArgs),
 }
 
 /// The command line with its help texts. clap wraps each line for the terminal, so a paragraph becomes one line.

@@ -1,6 +1,7 @@
 //! Helps users who are used to rpk, kcat or Kafka's scripts, where a plain alias is not enough: accepts rpk's `topic
 //! produce`, and suggests the seedlog equivalents of those tools' flags.
 
+use crate::args::parse_topic_name;
 use crate::commands::produce::ProduceArgs;
 use clap::Args;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -11,7 +12,7 @@ const OUTPUT_HINT: &str = "for JSON, use `--output json`";
 #[derive(Debug, Args)]
 pub struct TopicProduce {
     /// Topic name
-    #[arg(value_name = "TOPIC", value_parser = crate::args::parse_topic_name)]
+    #[arg(value_name = "TOPIC", value_parser = parse_topic_name)]
     #[arg(conflicts_with = "topic", required_unless_present = "topic")]
     name: Option<String>,
 

@@ -1,4 +1,4 @@
-//! The subcommands, named as users type them. `args.rs` lists them, and `main.rs` runs them.
+//! The subcommands, named as users type them. `command_line/` lists them, and `main.rs` runs them.
 
 pub(crate) mod acl;
 pub(crate) mod agent;

@@ -1,8 +1,7 @@
 //! `seedlog status`: reports whether the cluster is healthy, and the state of each node.
 
 use crate::args::size::Size;
-use crate::connect::Connection;
-use crate::connect::survey;
+use crate::connect::{Connection, survey};
 use crate::failure::{self, Exit};
 use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};

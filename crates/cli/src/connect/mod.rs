@@ -6,9 +6,9 @@ pub mod profiles;
 pub mod survey;
 
 use crate::args::moment::Age;
-use crate::connect::credentials::Credentials;
 use crate::failure::Failure;
 use clap::Args;
+use credentials::Credentials;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use seedlog_client::{BadAddress, Client, Cluster, ClusterOptions, Dialer, GetServersResponse, Options};

@@ -4,7 +4,7 @@
 // Only the log's files must be accessed through the runtime's disk.
 #![allow(clippy::disallowed_methods)]
 
-use crate::connect::ADDR;
+use super::ADDR;
 use crate::failure::Failure;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};

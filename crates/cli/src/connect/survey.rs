@@ -17,7 +17,7 @@ use std::time::Duration;
 /// # Errors
 /// If no node at `--addr` responds. Other nodes need not respond.
 pub async fn members(connection: &Connection) -> Result<Vec<NodeStatus>, Failure> {
-    let first = super::node(connection).await?;
+    let first = connect::node(connection).await?;
     let reached = ask_directly(first.members.clone(), &connection.credentials.dialer()?).await;
     Ok(complete_through(&first, reached).await)
 }

@@ -1,6 +1,7 @@
 //! Writes lines to stderr on a dedicated thread. A node must keep running when nobody reads its log, or when the log
 //! file is on a disk that hangs.
 
+use crate::args::moment;
 use crate::output::counted;
 use crate::printable;
 use seedlog_runtime::clock;
@@ -56,7 +57,7 @@ fn format_line(level: &str, what: impl std::fmt::Display) -> String {
     if !IS_JSON.load(Ordering::Relaxed) {
         return printable::lines(what) + "\n";
     }
-    let now = crate::args::moment::format_timestamp(clock::wall_ms() as i64);
+    let now = moment::format_timestamp(clock::wall_ms() as i64);
     format!("{}\n", json!({ "timestamp": now, "level": level, "message": what, "target": "seedlog" }))
 }
 

@@ -1,8 +1,8 @@
 //! Runs a node in the foreground until a signal stops it. `agent` and `dev` share this code.
 
+use super::tls_mark;
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
-use crate::node::tls_mark;
 use crate::process::signals::Signals;
 use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
 use seedlog_runtime::clock;

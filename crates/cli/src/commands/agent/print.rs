@@ -3,6 +3,7 @@
 use super::layers::PrintableSetting;
 use crate::failure::Exit;
 use crate::output::{self, Output};
+use crate::printable;
 use seedlog_client::Setting;
 use serde_json::{Value as Json, json};
 
@@ -28,7 +29,7 @@ fn as_toml(printable: &[PrintableSetting]) -> String {
     let lines: Vec<(String, String)> = printable.iter().map(line).collect();
     let width = lines.iter().map(|(setting, _)| setting.chars().count()).max().unwrap_or(0);
     // A newline in a path would end the comment.
-    lines.iter().map(|(setting, from)| format!("{setting:width$}  # {}\n", crate::printable::line(from))).collect()
+    lines.iter().map(|(setting, from)| format!("{setting:width$}  # {}\n", printable::line(from))).collect()
 }
 
 fn as_json(printable: &[PrintableSetting]) -> Json {

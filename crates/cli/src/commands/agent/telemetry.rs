@@ -2,6 +2,7 @@
 
 use super::error::SettingError;
 use super::layers::Setting;
+use super::settings::Settings;
 use seedlog_agent::{Agent, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
@@ -26,7 +27,7 @@ pub struct Telemetry {
     metrics: Option<DebugFile>,
 }
 
-impl super::Settings {
+impl Settings {
     pub fn telemetry(&self) -> TelemetrySettings {
         let collector = self.otlp_endpoint.as_ref().map(|endpoint| endpoint.value.clone());
         let sampling =

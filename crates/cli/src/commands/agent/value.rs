@@ -1,6 +1,7 @@
 //! The types of settings. Each type is read from text (a flag or the environment) or from a value in a configuration
 //! file.
 
+use crate::args::local_path;
 use crate::args::moment::Age;
 use crate::args::size::Size;
 use seedlog_agent::ClientAddrs;
@@ -109,7 +110,7 @@ macro_rules! values {
 }
 
 values! {
-    PathBuf: Path, "PATH", "a path; it may begin with ~/, but variables are not expanded", crate::args::local_path::expand, (|it| it.display().to_string());
+    PathBuf: Path, "PATH", "a path; it may begin with ~/, but variables are not expanded", local_path::expand, (|it| it.display().to_string());
     String: Text, "NAME", "text", parse_text, Self::to_string;
     bool: Switch, "true|false", "true or false", parse_switch, Self::to_string;
     u16: Number, "PORT", "a port, 0 to 65535", parse_text, Self::to_string;

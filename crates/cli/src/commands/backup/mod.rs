@@ -8,9 +8,8 @@ use crate::args::local_path;
 use crate::args::moment::Age;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::node::permissions;
-use crate::node::report;
-use crate::output::{self, Output};
+use crate::node::{permissions, report};
+use crate::output::{self, Output, progress};
 use clap::Args;
 use jiff::Timestamp;
 use jiff::civil::Date;
@@ -108,7 +107,7 @@ async fn create(
     format: Output,
 ) -> Result<CreatedBackup, Failure> {
     let RespondingNode { addr, client, .. } = node;
-    let bar = crate::output::progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
+    let bar = progress::bar(Some(0), "{bar:40} {pos}/{len} entries");
     let taken = take(&mut target, client, |done, all| {
         bar.set_length(all);
         bar.set_position(done);

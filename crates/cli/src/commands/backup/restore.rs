@@ -1,12 +1,12 @@
 //! `seedlog backup restore`: creates the data directory of a new single-node cluster from a backup, optionally as of an
 //! earlier point in time.
 
+use crate::args::local_path;
 use crate::args::moment::{self, Moment};
 use crate::commands::agent::machine_name;
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
-use crate::node::new_dir;
-use crate::node::report;
+use crate::node::{new_dir, report};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
@@ -75,7 +75,7 @@ pub struct RestoreArgs {
 
 pub async fn run(args: RestoreArgs, format: Output) -> Exit {
     let mut target = super::parse_target(&args.target)?;
-    let dir = crate::args::local_path::absolute(&args.data_dir, "a local directory")?;
+    let dir = local_path::absolute(&args.data_dir, "a local directory")?;
 
     let mut plan = plan(&mut target, restore_point(&args)).await.map_err(Failure::new)?;
     if args.without_retention {

@@ -2,6 +2,7 @@
 
 use crate::args::parse_topic_name;
 use crate::connect::credentials::Credentials;
+use crate::connect::{self, server_addr};
 use crate::failure::Failure;
 use clap::{Args, ValueEnum};
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
@@ -50,8 +51,8 @@ Examples:
   seedlog bench --addr 127.0.0.1:8400 --duration 30 --output json | jq .records_per_s")]
 pub struct BenchArgs {
     /// gRPC address of a running node [default: a temporary node on loopback]
-    #[arg(long, value_name = "HOST:PORT", value_parser = crate::connect::server_addr)]
-    #[arg(short = 'b', aliases = crate::connect::ADDR_ALIASES)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = server_addr)]
+    #[arg(short = 'b', aliases = connect::ADDR_ALIASES)]
     pub addr: Option<String>,
 
     #[command(flatten)]

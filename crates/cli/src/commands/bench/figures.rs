@@ -1,6 +1,6 @@
 //! Records the latency and size of each call of `seedlog bench`, and computes throughput and latency percentiles.
 
-use crate::commands::bench::args::{Mode, Workload};
+use super::args::{Mode, Workload};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use std::time::Duration;

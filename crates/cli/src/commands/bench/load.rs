@@ -1,8 +1,8 @@
 //! Generates the load of `seedlog bench` in each [`Mode`], and records the latency of every call.
 
-use crate::commands::bench::args::{Mode, Workload};
-use crate::commands::bench::budget::CallBudget;
-use crate::commands::bench::figures::CallRecorder;
+use super::args::{Mode, Workload};
+use super::budget::CallBudget;
+use super::figures::CallRecorder;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use seedlog_client::{Client, Error, Partition, ProducerOptions, Record, Start, TopicClient};

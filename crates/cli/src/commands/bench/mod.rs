@@ -10,7 +10,7 @@ mod target;
 mod topic;
 
 use crate::failure::{self, Exit, Failure};
-use crate::output::{self, Output};
+use crate::output::{self, Output, progress};
 use crate::process::signals::Signals;
 use args::{BenchArgs, Mode, Workload};
 use budget::{CallBudget, PhaseLength};
@@ -251,7 +251,7 @@ fn progress_bar(what: &'static str, until: PhaseLength) -> ProgressBar {
         PhaseLength::Elapsed(duration) => duration.as_millis() as u64,
         PhaseLength::Records(records) => records,
     };
-    crate::output::progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
+    progress::bar(Some(length), "{prefix} {bar:40} {msg}").with_prefix(what)
 }
 
 fn update_progress(bar: &ProgressBar, until: PhaseLength, budget: &CallBudget) {

@@ -1,6 +1,7 @@
 //! The topic of `seedlog bench`. Without a confirmation, the benchmark writes only to a topic that it has created.
 
 use super::args::{BenchArgs, Mode};
+use crate::connect;
 use crate::failure::Failure;
 use crate::logs::print_message;
 use crate::output::question::confirm_action;
@@ -23,7 +24,7 @@ pub async fn confirm_writes(args: &BenchArgs) -> Result<(), Failure> {
     if args.yes || args.mode == Mode::Consume {
         return Ok(());
     }
-    match crate::connect::client(addr, &args.credentials.dialer()?)?.topic(name).info().await {
+    match connect::client(addr, &args.credentials.dialer()?)?.topic(name).info().await {
         Ok(_) => {
             let what = format!("the benchmark's records to the existing topic {name:?}");
             confirm_action("write", "written", &what, "They stay there, and its consumers get them.")

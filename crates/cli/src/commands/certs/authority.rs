@@ -2,6 +2,7 @@
 
 use super::files::{self, NewFile};
 use super::names::{CommonName, Host, SpiffeId};
+use super::show::alt_name_text;
 use crate::args::moment::{Age, format_timestamp};
 use crate::failure::Failure;
 use rcgen::{
@@ -74,7 +75,7 @@ impl ExistingCertificate {
         let parsed = pem.parse_x509().ok()?;
         let common = parsed.subject().iter_common_name().find_map(|name| name.as_str().ok());
         let names = parsed.subject_alternative_name().ok()?;
-        let names = || names.iter().flat_map(|names| &names.value.general_names).map(super::show::alt_name_text);
+        let names = || names.iter().flat_map(|names| &names.value.general_names).map(alt_name_text);
         let subject = Subject {
             name: CommonName(common.unwrap_or(name).to_owned()),
             hosts: names().filter_map(|name| name.parse().ok()).collect(),

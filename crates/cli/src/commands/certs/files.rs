@@ -4,6 +4,7 @@
 // Only the log's files must be accessed through the runtime's disk. Certificates are accessed directly.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+use crate::args::local_path;
 use crate::failure::Failure;
 use std::fs::Permissions;
 use std::io::{self, Write};
@@ -78,7 +79,7 @@ pub fn path_exists(path: &Path) -> bool {
 }
 
 pub fn create_dir(dir: &Path) -> Result<(), Failure> {
-    crate::args::local_path::absolute(dir, "a local directory")?;
+    local_path::absolute(dir, "a local directory")?;
     let missing: Vec<&Path> = dir.ancestors().take_while(|dir| !path_exists(dir)).collect();
     let created = std::fs::create_dir_all(dir).and_then(|()| missing.into_iter().try_for_each(sync_parent_dir));
     created.map_err(|error| io_failure("create the directory", dir, &error))

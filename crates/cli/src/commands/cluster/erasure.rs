@@ -3,8 +3,7 @@
 use crate::args::moment::Age;
 use crate::connect::{self, ClusterConnection, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::output::question;
-use crate::output::{self, Output};
+use crate::output::{self, Output, progress, question};
 use clap::Args;
 use indicatif::{DecimalBytes, HumanDuration};
 use seedlog_client::{Cluster, GetErasureResponse, UnerasedMember};
@@ -124,7 +123,7 @@ pub async fn erase_deleted(args: EraseDeletedArgs, format: Output) -> Exit {
 
 /// Shows the progress of the slowest member. Fails with the reason after `timeout` without any progress.
 async fn wait_until_erased(cluster: &Cluster, timeout: Duration) -> Result<(), String> {
-    let bar = crate::output::progress::bar(Some(0), "{bar:40} {bytes}/{total_bytes} {msg}");
+    let bar = progress::bar(Some(0), "{bar:40} {bytes}/{total_bytes} {msg}");
     let mut unerased = Vec::new();
     let mut changed_at = clock::now();
     loop {

@@ -1,6 +1,6 @@
 //! `seedlog cluster nodes`: the members of the cluster, which of them leads, and how far the others are behind.
 
-use crate::connect::Connection;
+use crate::connect::{Connection, survey};
 use crate::failure::Exit;
 use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};
@@ -17,7 +17,7 @@ Examples:
   seedlog cluster nodes --output json | jq -r '.[] | select(.is_leader).rpc_addr'";
 
 pub async fn run(connection: Connection, format: Output) -> Exit {
-    let mut members = crate::connect::survey::members(&connection).await?;
+    let mut members = survey::members(&connection).await?;
     members.retain(NodeStatus::is_member);
     if !members.iter().any(NodeStatus::is_ready) {
         eprintln!("seedlog: no reachable node is ready, so this list may be out of date; see `seedlog status`");
@@ -49,10 +49,11 @@ fn as_json(member: &NodeStatus) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::status;
 
     #[test]
     fn the_leader_knows_the_lag_of_its_followers() {
-        let members = crate::commands::status::tests::cluster();
+        let members = status::tests::cluster();
         let wanted = "\
 ID  NAME    ROLE     ADDRESS        LAG
 1   node-1  leader   10.0.0.1:8400  0

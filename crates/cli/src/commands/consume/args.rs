@@ -2,10 +2,9 @@
 
 use super::format::FormatString;
 use super::until::EndPosition;
-use crate::args::StartPosition;
 use crate::args::moment::Age;
-use crate::args::parse_topic_name;
 use crate::args::size::Size;
+use crate::args::{StartPosition, parse_group_name, parse_topic_name};
 use crate::connect::ClusterConnection;
 use crate::process::own_trace::OwnTrace;
 use clap::Args;
@@ -84,7 +83,7 @@ pub struct ConsumeArgs {
     pub partition: Option<u32>,
 
     /// Read as a member of this consumer group, see below
-    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = crate::args::parse_group_name)]
+    #[arg(long, short, short_alias = 'G', value_name = "NAME", value_parser = parse_group_name)]
     #[arg(conflicts_with = "partition")]
     pub group: Option<String>,
 

@@ -20,7 +20,7 @@ mod until;
 
 use crate::connect::{self, RespondingNode};
 use crate::failure::{Exit, Failure};
-use crate::output::{Output, StdoutState, check_write};
+use crate::output::{self, Output, StdoutState, check_write};
 use args::ConsumeArgs;
 use decode::RecordDecoder;
 use futures_util::stream::{self, TryReadyChunksError};
@@ -172,7 +172,7 @@ async fn print(mut source: RecordSource, quota: PrintQuota, layout: &RecordLayou
     if quota.is_exhausted() {
         return Ok(());
     }
-    let out = BufWriter::with_capacity(64 << 10, crate::output::stdout()?);
+    let out = BufWriter::with_capacity(64 << 10, output::stdout()?);
     write_records(&mut source, out, quota, layout).await
 }
 

@@ -1,7 +1,6 @@
 //! Where `seedlog consume` stops in each partition.
 
-use crate::args::StartPosition;
-use crate::args::moment;
+use crate::args::{StartPosition, moment};
 use crate::failure::Failure;
 use seedlog_client::Topic;
 use seedlog_runtime::clock;

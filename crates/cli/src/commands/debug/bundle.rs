@@ -1,5 +1,6 @@
 //! `seedlog debug bundle`: one text file for a bug report. The user can read the file before sending it.
 
+use crate::args::local_path;
 use crate::args::moment::format_timestamp;
 use crate::commands::certs::files::{self, NewFile};
 use crate::commands::doctor::{self, cluster};
@@ -35,7 +36,7 @@ pub struct DebugBundleArgs {
 pub async fn run(args: DebugBundleArgs, format: Output) -> Exit {
     let now = format_timestamp((clock::wall_ms() / 1000 * 1000) as i64);
     let path = args.file.unwrap_or_else(|| format!("seedlog-debug-{}.txt", now.replace([':', '-'], "")).into());
-    crate::args::local_path::absolute(&path, "a local file")?;
+    local_path::absolute(&path, "a local file")?;
     if files::path_exists(&path) {
         return Err(Failure::new(format!("{} already exists; choose another name", path.display())));
     }

@@ -3,8 +3,7 @@
 
 use super::diagnosis::{LocatedFinding, NodeDiagnosis};
 use super::{addresses, certificates, compare};
-use crate::connect::survey;
-use crate::connect::{self, Connection, RespondingNode};
+use crate::connect::{self, Connection, RespondingNode, survey};
 use crate::failure::{Failure, USAGE};
 use futures_util::future::{join, join_all};
 use seedlog_agent::finding;

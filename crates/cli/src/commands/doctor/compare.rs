@@ -1,6 +1,7 @@
 //! The checks of `seedlog doctor` that compare nodes: their clocks, versions, settings, gossip state and cluster ids.
 
 use super::diagnosis::{LocatedFinding, NodeDiagnosis};
+use crate::commands::agent::ALL_SETTINGS;
 use seedlog_agent::finding;
 use seedlog_api::health::{NodeStatus, access_findings, has_two_voters};
 use seedlog_client::{Certainty, Finding};
@@ -61,11 +62,7 @@ fn setting_findings(responses: &[NodeDiagnosis]) -> Vec<Finding> {
         let advice = "set the same value on all nodes";
         (values.len() > 1).then(|| finding("SETTINGS_DIFFER", Certainty::Likely, what, advice))
     };
-    crate::commands::agent::ALL_SETTINGS
-        .iter()
-        .filter(|it| it.is_cluster_wide)
-        .filter_map(|it| differing(&it.name))
-        .collect()
+    ALL_SETTINGS.iter().filter(|it| it.is_cluster_wide).filter_map(|it| differing(&it.name)).collect()
 }
 
 fn version_finding(members: &[NodeStatus]) -> Option<Finding> {

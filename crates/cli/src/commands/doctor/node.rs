@@ -10,6 +10,7 @@ use crate::args::size::Size;
 use crate::commands::agent::security::{CertificateFiles, SecuritySettings};
 use crate::failure::Failure;
 use crate::logs::Logs;
+use crate::node::permissions;
 use seedlog_agent::{Config, FILE_DAMAGED, HostProgram, check_small_files, finding};
 use seedlog_auth::{Acl, PolicySlip};
 use seedlog_client::{Certainty, Finding, Setting};
@@ -75,7 +76,7 @@ impl LocalChecks {
         let policy =
             policy.filter_map(|(files, acl)| certificates::missing_peer_rule_finding(&files.to_peers.cert, acl));
         let space = space::findings(&self.data_dir, reserve_bytes, history);
-        let readable = crate::node::permissions::open_to_others(&self.data_dir);
+        let readable = permissions::open_to_others(&self.data_dir);
         machine::findings(self.is_network_reachable)
             .into_iter()
             .chain(space)

@@ -1,6 +1,7 @@
 //! `seedlog group delete`: deletes a consumer group that has no members, or only its committed offsets for one topic.
 
 use super::show;
+use crate::args::{parse_group_name, parse_topic_name};
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::question::confirm_current;
@@ -17,11 +18,11 @@ Examples:
   seedlog group delete workers -t orders --yes")]
 pub struct DeleteArgs {
     /// Consumer group name
-    #[arg(value_parser = crate::args::parse_group_name)]
+    #[arg(value_parser = parse_group_name)]
     name: String,
 
     /// Delete only the offsets of this topic
-    #[arg(long, short, value_name = "NAME", value_parser = crate::args::parse_topic_name)]
+    #[arg(long, short, value_name = "NAME", value_parser = parse_topic_name)]
     topic: Option<String>,
 
     /// Skip the confirmation prompt

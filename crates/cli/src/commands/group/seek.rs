@@ -4,6 +4,7 @@
 use super::plan::{OffsetMove, SeekPlan, TopicPlan};
 use super::position::SeekPosition;
 use super::show;
+use crate::args::{parse_group_name, parse_topic_name};
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::question::confirm_action;
@@ -35,7 +36,7 @@ Examples:
 #[command(group = ArgGroup::new("target").required(true).multiple(true).args(["to", "shift_by"]))]
 pub struct SeekArgs {
     /// Consumer group name
-    #[arg(value_parser = crate::args::parse_group_name)]
+    #[arg(value_parser = parse_group_name)]
     name: String,
 
     /// Position to reset to: `start`, `end`, an offset, or a time
@@ -47,7 +48,7 @@ pub struct SeekArgs {
     shift_by: Option<i64>,
 
     /// Only this topic [default: all topics with committed offsets]
-    #[arg(long, short, value_name = "NAME", value_parser = crate::args::parse_topic_name)]
+    #[arg(long, short, value_name = "NAME", value_parser = parse_topic_name)]
     topic: Option<String>,
 
     /// Only this partition [default: all]

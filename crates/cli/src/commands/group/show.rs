@@ -1,5 +1,6 @@
 //! `seedlog group list` and `seedlog group describe`: print the members, committed offsets and lag of consumer groups.
 
+use crate::args::parse_group_name;
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{Exit, Failure};
 use crate::output::table::{or_dash, table};
@@ -35,7 +36,7 @@ Examples:
   seedlog group describe workers --output json | jq .lag")]
 pub struct DescribeArgs {
     /// Consumer group name
-    #[arg(value_parser = crate::args::parse_group_name)]
+    #[arg(value_parser = parse_group_name)]
     name: String,
 
     #[command(flatten)]

@@ -4,6 +4,7 @@
 mod services;
 
 use crate::failure::{Exit, Failure};
+use crate::process::http_server;
 use crate::process::signals::Signals;
 use axum::Router;
 use axum::body::Body;
@@ -58,7 +59,7 @@ pub async fn run(args: HookArgs) -> Exit {
         .route("/sync", post(|body| serve(body, services::sync)))
         .route("/finalize", post(|body| serve(body, services::finalize)))
         .route("/livez", get(|| async { "ok\n" }));
-    crate::process::http_server::serve(listener, router, signals.next()).await;
+    http_server::serve(listener, router, signals.next()).await;
     Ok(ExitCode::SUCCESS)
 }
 

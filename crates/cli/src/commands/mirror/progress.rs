@@ -1,7 +1,7 @@
 //! Shows the progress of a mirror, with its rate and the remaining time.
 
 use super::status::failures_json;
-use crate::output::counted;
+use crate::output::{counted, progress};
 use indicatif::{HumanBytes, HumanDuration};
 use seedlog_mirror::{MirrorError, Progress};
 use seedlog_runtime::clock::{self, Instant};
@@ -17,7 +17,7 @@ const AVERAGE_OVER: Duration = Duration::from_secs(60);
 
 /// Shows the progress until the future is dropped.
 pub async fn show<T>(current: impl Fn() -> Progress) -> T {
-    let bar = crate::output::progress::bar(None, "{spinner} {msg}").with_finish(indicatif::ProgressFinish::AndClear);
+    let bar = progress::bar(None, "{spinner} {msg}").with_finish(indicatif::ProgressFinish::AndClear);
     let mut history = History::default();
     let mut logged_at = clock::now();
     loop {

@@ -1,7 +1,6 @@
 //! `seedlog node log-level`: shows or changes what running nodes write to their logs.
 
-use crate::connect::survey;
-use crate::connect::{self, Connection, RespondingNode};
+use crate::connect::{self, Connection, RespondingNode, survey};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;

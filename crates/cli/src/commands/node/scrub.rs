@@ -2,7 +2,7 @@
 
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::{DAMAGED, Exit, Failure};
-use crate::output::{self, Output};
+use crate::output::{self, Output, progress};
 use seedlog_client::ScrubResponse;
 use serde_json::json;
 use std::process::ExitCode;
@@ -27,7 +27,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     let failed = |error| Failure::call(&addr, error);
     // The size on disk includes preallocated space, so the bar may end a little early.
     let length = client.list_topics().await.map_err(failed)?.bytes;
-    let bar = crate::output::progress::bar(Some(length), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {msg}");
+    let bar = progress::bar(Some(length), "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {msg}");
     let scrubbed = client.scrub(|progress| {
         bar.set_position(progress.bytes);
         if progress.damaged_segments > 0 {

@@ -15,6 +15,7 @@ mod summary;
 
 pub use args::ProduceArgs;
 
+use crate::args::parse_topic_name;
 use crate::failure::{Exit, Failure};
 use crate::output::{Output, counted, progress};
 use crate::process::signals::Signals;
@@ -156,7 +157,7 @@ fn open_input(args: &ProduceArgs) -> Result<InputReader, Failure> {
 
 /// The end of an error message, if the user may have meant a topic and not a file.
 fn topic_hint(args: &ProduceArgs) -> String {
-    match crate::args::parse_topic_name(&args.file.to_string_lossy()) {
+    match parse_topic_name(&args.file.to_string_lossy()) {
         Ok(name) if args.topic == DEFAULT_TOPIC => format!("; if this is a topic: seedlog produce -t {name}"),
         _ => String::new(),
     }

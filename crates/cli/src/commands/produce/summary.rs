@@ -1,7 +1,8 @@
 //! Counts the outcomes of the records of `seedlog produce`, and reports them to the user.
 
 use super::lines::LineTooLong;
-use crate::failure::{FAILED, Failure, INTERRUPTED, UNKNOWN_OUTCOME};
+use super::record::BadRecord;
+use crate::failure::{AFTER_ROLLBACK, FAILED, Failure, INTERRUPTED, UNKNOWN_OUTCOME};
 use crate::output::{self, Output};
 use indicatif::ProgressBar;
 use seedlog_client::{ApiError, Delivered, Error, Outcome};
@@ -135,7 +136,7 @@ pub enum StopReason {
     #[error("{0}")]
     Line(LineTooLong),
     #[error("{0}")]
-    Record(super::record::BadRecord),
+    Record(BadRecord),
     #[error("line {number} names partition {partition}, but the last partition is {last}")]
     NoPartition { number: u64, partition: u32, last: u32 },
     #[error("the input has more than {max} bytes, which is too much for one record")]
@@ -174,7 +175,7 @@ pub fn failure(why: &StopReason, summary: &ProduceSummary, sent_all: bool) -> Fa
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, *resumes))
         }
-        StopReason::Response(_) if is_lost => format!("{why}; {}", crate::failure::AFTER_ROLLBACK),
+        StopReason::Response(_) if is_lost => format!("{why}; {AFTER_ROLLBACK}"),
         StopReason::Response(Error::Server(ApiError::KeyRequired { .. })) => {
             let line = summary.failed_line.unwrap_or(acked + 1);
             format!("line {line} has no key, but the topic is compacted; use --key or --key-delimiter")

@@ -2,9 +2,10 @@
 
 mod survivor;
 
+use crate::args::local_path;
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
-use crate::node::new_dir;
+use crate::node::{new_dir, stopped, tls_mark};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
@@ -54,7 +55,7 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
     }
 
     let disk = RealDisk::new();
-    let _lock = crate::node::stopped::lock(&disk, &from).map_err(|why| refused(&from, why))?;
+    let _lock = stopped::lock(&disk, &from).map_err(|why| refused(&from, why))?;
     let disk: Arc<dyn Disk> = Arc::new(disk);
     new_dir::check(&*disk, &to).map_err(Failure::usage)?;
 
@@ -70,7 +71,7 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
 
     let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?;
     new.copy_log(&from).map_err(|error| new_dir::incomplete(&to, error))?;
-    crate::node::tls_mark::copy(&*disk, &from, &to).map_err(|error| new_dir::incomplete(&to, error))?;
+    tls_mark::copy(&*disk, &from, &to).map_err(|error| new_dir::incomplete(&to, error))?;
     let (name, rpc_addr) = survivor.name_and_addr();
     let founded = new.finish(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
     let json_output = json!({
@@ -83,7 +84,7 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
 }
 
 fn absolute(dir: &Path) -> Result<PathBuf, Failure> {
-    crate::args::local_path::absolute(dir, "a local directory")
+    local_path::absolute(dir, "a local directory")
 }
 
 fn confirm() -> Result<(), Failure> {

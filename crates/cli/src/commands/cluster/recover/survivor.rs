@@ -2,6 +2,7 @@
 //! records the new cluster will keep and which may be lost.
 
 use crate::args::moment;
+use crate::commands::node::verify::missing_records_text;
 use crate::failure::Failure;
 use crate::node::report::{topics_json, topics_table};
 use seedlog_agent::StoppedNode;
@@ -123,7 +124,7 @@ impl fmt::Display for SurvivingNode {
                 appended_records - committed_records
             )?;
         }
-        if let Some(lacking) = crate::commands::node::verify::missing_records_text(end) {
+        if let Some(lacking) = missing_records_text(end) {
             writeln!(f, "LOST: {lacking}")?;
         }
         write!(f, "{}", self.loss_text())
