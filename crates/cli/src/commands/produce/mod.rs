@@ -2,6 +2,9 @@
 //!
 //! Many lines are in flight at the same time. The command stops at the first line that fails, so that each partition
 //! has a prefix of its lines, each line once (other producers may write between the lines).
+//!
+//! `destination.rs` starts a producer, `send.rs` gives it the records, `outcomes.rs` counts the responses, and
+//! `summary.rs` reports them.
 
 mod args;
 mod destination;
@@ -17,21 +20,18 @@ pub use args::ProduceArgs;
 
 use crate::args::parse_topic_name;
 use crate::failure::{Exit, Failure};
-use crate::output::{Output, counted, progress};
+use crate::output::{Output, counted};
 use crate::process::signals::Signals;
-use bytes::Bytes;
-use destination::{Destination, find_destination};
+use destination::find_destination;
 use input::InputReader;
-use outcomes::{SendOutcome, send_and_count};
+use outcomes::send_and_count;
 use record::RecordTemplate;
 use resume::ResumeTracker;
-use seedlog_client::{ApiError, DEFAULT_TOPIC, Error, TraceContext};
+use seedlog_client::{DEFAULT_TOPIC, TraceContext};
 use seedlog_runtime::text::shell_word;
 use send::RecordSender;
 use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use summary::{ProduceSummary, StopReason};
 
 pub async fn run(args: ProduceArgs, format: Output) -> Exit {
@@ -41,21 +41,8 @@ pub async fn run(args: ProduceArgs, format: Output) -> Exit {
 async fn produce(args: &ProduceArgs, span: Option<TraceContext>, format: Output) -> Exit {
     let template = RecordTemplate::new(args.json, args.key_delimiter.as_deref(), args.key.as_deref(), &args.headers)?;
     let mut template = template.with_tombstones(args.tombstones);
-    let mut tracker = None;
-    let input = if args.resume {
-        let flags = args.record_flags();
-        let (opened, input) = ResumeTracker::open(args.file.clone(), args.partition, args.accept_copy, flags).await?;
-        template.lenient_lines = opened.lenient_lines();
-        tracker = Some(opened);
-        input
-    } else if args.messages.is_empty() {
-        open_input(args)?
-    } else if args.file.as_os_str() == "-" {
-        InputReader::none()
-    } else {
-        let file = args.file.display();
-        return Err(Failure::usage(format!("--message cannot be used with the file {file}{}", topic_hint(args))));
-    };
+    let OpenedInput { reader, mut tracker } = open_input(args).await?;
+    template.lenient_lines = tracker.as_ref().map_or(0, ResumeTracker::lenient_lines);
 
     // Prompt for a password now, before the signal handlers are installed, so that Ctrl-C can abort the prompt.
     args.cluster.servers.credentials.dialer()?;
@@ -64,78 +51,65 @@ async fn produce(args: &ProduceArgs, span: Option<TraceContext>, format: Output)
     let mut signals = Signals::install()?;
     let mut summary = ProduceSummary { resumes: args.resume, ..ProduceSummary::default() };
     let found = seedlog_runtime::select! {
-        () = signals.next() => Err(summary::failure(&StopReason::Interrupted, &summary, false)),
+        () = signals.next() => Err(summary::failure(&StopReason::Interrupted, &summary)),
         found = find_destination(args, span, tracker.as_mut()) => found,
     };
-
-    let Destination { client, producer, limits, partitions, has_several_partitions } = match found {
-        Ok(found) => found,
+    let destination = match found {
+        Ok(destination) => destination,
         Err(failure) => {
             summary.print(format)?;
             return Err(failure);
         }
     };
-    summary.has_several_partitions = has_several_partitions;
-    if args.tombstones && has_several_partitions && args.partition.is_none() {
+    summary.has_several_partitions = destination.has_several_partitions;
+    if args.tombstones && destination.has_several_partitions && args.partition.is_none() {
         eprintln!(
             "seedlog: a tombstone goes to the partition that Java's producer chooses; if another client has written the \
              key, use `seedlog topic delete-key`"
         );
     }
 
-    let input_bytes = input.bytes;
-    let progress = match input_bytes {
-        Some(_) => progress::bar(input_bytes, "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
-        None => progress::bar(None, "{spinner} {bytes} {bytes_per_sec}"),
-    };
-
-    let skipped = Arc::new(AtomicU64::new(0));
-    let messages = args.messages.iter().map(|message| Bytes::copy_from_slice(message.as_bytes())).collect();
-    let sender = RecordSender {
-        producer,
-        template,
-        messages,
-        whole: args.whole,
-        limits,
-        partitions: args.lines_choose_partitions().then_some(partitions),
-        compression: args.compression,
-        skips_invalid_lines: args.continue_on_error,
-        skipped: skipped.clone(),
-    };
-
-    let SendOutcome { stop_reason, sent_all } =
-        send_and_count(input, sender, tracker.as_mut(), signals, &mut summary, &progress).await;
-    progress.finish_and_clear();
-    if !args.resume {
-        // Without --resume, duplicates come only from this run's own retries, which are not worth reporting.
-        summary.repeated = 0;
-    }
-
+    let client = destination.client.clone();
+    let sender = RecordSender::new(args, template, destination);
+    let stop_reason = send_and_count(reader, sender, tracker.as_mut(), signals, &mut summary).await;
     summary.print(format)?;
     if let Some(tracker) = tracker {
         tracker.finish(&client, summary.acked).await?;
     }
-    if let Some(stop_reason) = stop_reason {
-        let stop_reason = match stop_reason {
-            // The node counts the key and the headers, too.
-            StopReason::Response(Error::Server(ApiError::RecordTooLarge { max, .. })) if args.whole => {
-                StopReason::TooLarge { max }
-            }
-            stop_reason => stop_reason,
-        };
-        // All lines may have been sent before the end of the input was read.
-        let sent_all = sent_all || args.whole || input_bytes == Some(summary.input_bytes);
-        return Err(summary::failure(&stop_reason, &summary, sent_all));
-    }
 
-    match skipped.load(Ordering::Relaxed) {
-        0 => Ok(ExitCode::SUCCESS),
-        skipped => Err(Failure::new(format!("{} skipped, all others are in the log", counted(skipped, "line")))),
+    if let Some(stop_reason) = stop_reason {
+        return Err(summary::failure(&stop_reason, &summary));
     }
+    if summary.skipped > 0 {
+        return Err(Failure::new(format!("{} skipped, all others are in the log", counted(summary.skipped, "line"))));
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
-/// Opens the input file. The error includes a hint if the argument looks like a topic or a message.
-fn open_input(args: &ProduceArgs) -> Result<InputReader, Failure> {
+struct OpenedInput {
+    /// Empty with `--message`.
+    reader: InputReader,
+    /// Only with `--resume`.
+    tracker: Option<ResumeTracker>,
+}
+
+async fn open_input(args: &ProduceArgs) -> Result<OpenedInput, Failure> {
+    if args.resume {
+        let (tracker, reader) = ResumeTracker::open(args).await?;
+        return Ok(OpenedInput { reader, tracker: Some(tracker) });
+    }
+
+    let has_messages = !args.messages.is_empty();
+    if has_messages && args.file.as_os_str() != "-" {
+        let file = args.file.display();
+        return Err(Failure::usage(format!("--message cannot be used with the file {file}{}", topic_hint(args))));
+    }
+    let reader = if has_messages { InputReader::none() } else { open_file(args)? };
+    Ok(OpenedInput { reader, tracker: None })
+}
+
+/// Opens the file or stdin. The error includes a hint if the argument looks like a topic or a message.
+fn open_file(args: &ProduceArgs) -> Result<InputReader, Failure> {
     let file = &args.file;
     let file_name = file.display();
     if file.as_os_str() == "-" && io::stdin().is_terminal() {

@@ -2,53 +2,84 @@
 
 use super::input::InputReader;
 use super::resume::ResumeTracker;
-use super::send::{PendingRecords, RecordSender, SentRecord, send};
-use super::summary::{ProduceSummary, StopReason};
+use super::send::{PendingRecords, RecordSender, SentRecord, SettledRecord, send};
+use super::summary::{ProduceSummary, RecordOutcome, StopReason};
+use crate::output::progress;
 use crate::process::signals::Signals;
 use indicatif::ProgressBar;
-use seedlog_client::{Error, Outcome};
+use seedlog_client::{ApiError, Error, Outcome};
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use tokio::sync::mpsc;
 
 /// How sending ended.
-pub struct SendOutcome {
+struct SendOutcome {
     /// Why the command stopped early, if it did.
-    pub stop_reason: Option<StopReason>,
+    stop_reason: Option<StopReason>,
     /// Whether the whole input was sent.
-    pub sent_all: bool,
+    sent_all: bool,
 }
 
-/// Sends the input and counts the outcome of each record.
+/// Sends the input and counts the outcome of each record. Returns why the command stopped early, if it did.
 pub async fn send_and_count(
     input: InputReader,
     sender: RecordSender,
     tracker: Option<&mut ResumeTracker>,
     mut signals: Signals,
     summary: &mut ProduceSummary,
-    progress: &ProgressBar,
-) -> SendOutcome {
+) -> Option<StopReason> {
+    let input_bytes = input.bytes;
+    let is_one_record = sender.whole;
+    let skipped = sender.skipped.clone();
+    let bar = match input_bytes {
+        Some(_) => progress::bar(input_bytes, "{bar:40} {bytes}/{total_bytes} {bytes_per_sec} {eta}"),
+        None => progress::bar(None, "{spinner} {bytes} {bytes_per_sec}"),
+    };
+
     let (sent, pending) = mpsc::unbounded_channel();
     let mut pending = PendingRecords::new(pending, tracker.is_some());
     let sending = send(input, sender, tracker, sent);
-    let counting = count_outcomes(&mut pending, summary, progress);
-    let SendOutcome { mut stop_reason, mut sent_all } = until_first_failure(sending, counting, &mut signals).await;
+    let counting = count_outcomes(&mut pending, summary, &bar);
+    let ended = until_first_failure(sending, counting, &mut signals).await;
+    let SendOutcome { stop_reason, sent_all } = count_in_flight(ended, pending, &mut signals, summary, &bar).await;
+    bar.finish_and_clear();
 
+    summary.skipped = skipped.load(Ordering::Relaxed);
+    // All lines may have been sent before the end of the input was read.
+    summary.sent_all = sent_all || is_one_record || input_bytes == Some(summary.input_bytes);
+    match stop_reason {
+        // The node counts the key and the headers, too.
+        Some(StopReason::Response(Error::Server(ApiError::RecordTooLarge { max, .. }))) if is_one_record => {
+            Some(StopReason::TooLarge { max })
+        }
+        stop_reason => stop_reason,
+    }
+}
+
+/// Counts the records that were still in flight when sending ended.
+async fn count_in_flight(
+    SendOutcome { mut stop_reason, mut sent_all }: SendOutcome,
+    mut pending: PendingRecords,
+    signals: &mut Signals,
+    summary: &mut ProduceSummary,
+    progress: &ProgressBar,
+) -> SendOutcome {
     if matches!(stop_reason, Some(StopReason::Interrupted)) && pending.has_more() {
         eprintln!("stopping: waiting for in-flight records to be acknowledged (a second signal stops immediately)");
     }
 
     // With several partitions, acknowledged lines can follow refused ones, so each refused line must count.
     let refuses_the_rest = !summary.has_several_partitions
-        && matches!(&stop_reason, Some(StopReason::Response(Error::Server(refused))) if refused.is_final_for_the_producer());
+        && matches!(&stop_reason, Some(StopReason::Response(Error::Server(it))) if it.is_final_for_the_producer());
     loop {
-        let outcome = seedlog_runtime::select! {
-            outcome = pending.next() => outcome,
+        let settled = seedlog_runtime::select! {
+            settled = pending.next() => settled,
             // A further signal: do not wait for responses that may take long.
             () = signals.next() => break,
         };
-        let Some((outcome, input_line)) = outcome else { break };
+        let Some(SettledRecord { outcome, input_line }) = settled else { break };
         // When the log refuses this producer, the later lines count as not sent.
-        if refuses_the_rest && outcome.as_ref().is_err_and(|error| error.outcome() == Outcome::NotWritten) {
+        if refuses_the_rest && matches!(&outcome, RecordOutcome::Failed(it) if it.outcome() == Outcome::NotWritten) {
             sent_all = false;
             continue;
         }
@@ -94,7 +125,7 @@ async fn count_outcomes(
     summary: &mut ProduceSummary,
     progress: &ProgressBar,
 ) -> Option<Error> {
-    while let Some((outcome, input_line)) = pending.next().await {
+    while let Some(SettledRecord { outcome, input_line }) = pending.next().await {
         if let Some(failed) = summary.count(outcome, input_line, progress) {
             return Some(failed);
         }

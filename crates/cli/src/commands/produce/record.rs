@@ -124,7 +124,8 @@ impl RecordTemplate {
     fn json_record(&self, input: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
         let bad = |why: String| BadRecord::Json { number, why };
         let given: JsonRecord = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
-        let is_typed = given.offset.is_none();
+        // `consume` always prints the offset.
+        let is_handwritten = given.offset.is_none();
         // Bytes are given either as base64 in the field `NAME`, or as plain text in `NAME_text`.
         let decoded = |name: &str, base64: Option<&str>, text: Option<&str>| match (base64, text) {
             (Some(_), Some(_)) => Err(bad(format!("it has {name} and {name}_text: set one of them"))),
@@ -132,7 +133,7 @@ impl RecordTemplate {
             (Some(base64), None) => {
                 let not_base64 = |error| bad(format!("{name} is not base64 ({error}); use {name}_text for text"));
                 let decoded = STANDARD.decode(base64).map_err(not_base64)?;
-                if is_typed && !base64.is_empty() && !base64.ends_with('=') {
+                if is_handwritten && !base64.is_empty() && !base64.ends_with('=') {
                     warn_of_base64(name, base64, number);
                 }
                 Ok(Some(decoded.into()))

@@ -2,15 +2,17 @@
 //! producer. Each record is then queued in [`PendingRecords`], from which the command reads the outcomes in input
 //! order.
 
+use super::ProduceArgs;
+use super::destination::Destination;
 use super::input::{InputReader, unsupported_format};
 use super::lines::{LINE_BYTES_MAX, LineSplitter, LineTooLong};
 use super::record::{ParsedLine, RecordTemplate};
 use super::resume::{LineRoute, ResumeTracker};
-use super::summary::{InputLine, StopReason};
+use super::summary::{InputLine, RecordOutcome, StopReason};
 use crate::printable;
 use bytes::{Bytes, BytesMut};
 use seedlog_api::v1::DescribeTopicResponse;
-use seedlog_client::{ApiError, Compression, Delivered, Delivery, Error, Producer};
+use seedlog_client::{ApiError, Compression, Delivery, Error, Producer};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
@@ -19,6 +21,12 @@ use tokio::sync::mpsc;
 pub struct SentRecord {
     /// Resolves to the outcome. `None` if the record was not sent, because an earlier run appended it.
     delivery: Option<Delivery>,
+    pub input_line: InputLine,
+}
+
+/// A record whose outcome is known.
+pub struct SettledRecord {
+    pub outcome: RecordOutcome,
     pub input_line: InputLine,
 }
 
@@ -38,9 +46,8 @@ impl PendingRecords {
         PendingRecords { sent, next: None, resumes }
     }
 
-    /// Waits for the outcome of the next record. Returns the outcome, which is `Ok(None)` for a record that was not
-    /// sent because the log had it, and where the record was in the input. Dropping the future loses no record.
-    pub async fn next(&mut self) -> Option<(Result<Option<Delivered>, Error>, InputLine)> {
+    /// Waits for the outcome of the next record. Dropping the future loses no record.
+    pub async fn next(&mut self) -> Option<SettledRecord> {
         if self.next.is_none() {
             self.next = Some(self.sent.recv().await?);
         }
@@ -48,15 +55,16 @@ impl PendingRecords {
         let SentRecord { delivery, input_line } = self.next.as_mut()?;
         let outcome = match delivery {
             Some(delivery) => match delivery.await {
-                Err(Error::Server(ApiError::SequenceTooOld { .. })) if self.resumes => Ok(None),
-                outcome => outcome.map(Some),
+                Ok(delivered) => RecordOutcome::Delivered(delivered),
+                Err(Error::Server(ApiError::SequenceTooOld { .. })) if self.resumes => RecordOutcome::AlreadyInLog,
+                Err(error) => RecordOutcome::Failed(error),
             },
-            None => Ok(None),
+            None => RecordOutcome::AlreadyInLog,
         };
 
-        let outcome = (outcome, *input_line);
+        let settled = SettledRecord { outcome, input_line: *input_line };
         self.next = None;
-        Some(outcome)
+        Some(settled)
     }
 
     /// Whether the command has read the outcome of fewer records than it has sent.
@@ -72,19 +80,19 @@ impl PendingRecords {
 }
 
 pub struct RecordSender {
-    pub producer: Producer,
-    pub template: RecordTemplate,
+    producer: Producer,
+    template: RecordTemplate,
     /// The values of `--message`. If there are any, they are sent instead of the input.
-    pub messages: Vec<Bytes>,
+    messages: Vec<Bytes>,
     /// The whole input is one record.
     pub whole: bool,
     /// The size limits of the topic. `None` leaves the check to the node.
-    pub limits: Option<DescribeTopicResponse>,
+    limits: Option<DescribeTopicResponse>,
     /// The partition count against which a line's `partition` field is checked, or `None` to ignore that field.
-    pub partitions: Option<u32>,
-    pub compression: Compression,
-    /// Skips lines that cannot be records.
-    pub skips_invalid_lines: bool,
+    partitions: Option<u32>,
+    compression: Compression,
+    skips_invalid_lines: bool,
+    /// The number of invalid lines that were skipped. The command reads it after it has dropped the sender.
     pub skipped: Arc<AtomicU64>,
 }
 
@@ -137,12 +145,14 @@ async fn send_lines(
     let mut lines = LineSplitter::default();
     let mut is_first_chunk = true;
     while let Some(chunk) = input.next().await.map_err(StopReason::Input)? {
-        if let Some(format) = std::mem::take(&mut is_first_chunk).then(|| unsupported_format(&chunk)).flatten() {
+        if is_first_chunk && let Some(format) = unsupported_format(&chunk) {
             return Err(StopReason::Format(format));
         }
+        is_first_chunk = false;
 
         let (complete, too_long) = lines.push(chunk);
-        let numbered = (lines.next_number() - complete.len() as u64..).zip(&complete);
+        let first_number = lines.next_number() - complete.len() as u64;
+        let numbered = (first_number..).zip(&complete);
         match &mut tracker {
             Some(tracker) => send_tracked(numbered, sender, tracker, sent).await?,
             None => {
@@ -157,6 +167,7 @@ async fn send_lines(
         }
     }
 
+    // The last line may lack its newline.
     let number = lines.next_number();
     match lines.end().filter(|line| !sender.template.skips(line, number)) {
         Some(line) if number == 1 && line.trim_ascii_end().contains(&b'\r') => Err(StopReason::CarriageReturns),
@@ -193,6 +204,7 @@ async fn send_tracked(
     };
     let all_routed = route_all();
 
+    // The lines before an invalid one are still sent.
     tracker.announce().await.map_err(StopReason::State)?;
     for (parsed, route, input_line) in routed {
         match route {
@@ -206,16 +218,29 @@ async fn send_tracked(
 }
 
 impl RecordSender {
-    fn parse(&self, line: &Bytes, number: u64) -> Result<ParsedLine, StopReason> {
-        let mut parsed = self.template.record_of_line(line, number).map_err(StopReason::Record)?;
-        match (parsed.partition, self.partitions) {
-            (Some(partition), Some(count)) if partition >= count => {
-                return Err(StopReason::NoPartition { number, partition, last: count - 1 });
-            }
-            (_, None) => parsed.partition = None,
-            _ => {}
+    pub fn new(args: &ProduceArgs, template: RecordTemplate, destination: Destination) -> RecordSender {
+        RecordSender {
+            producer: destination.producer,
+            template,
+            messages: args.messages.iter().map(|message| Bytes::copy_from_slice(message.as_bytes())).collect(),
+            whole: args.whole,
+            limits: destination.limits,
+            partitions: args.lines_choose_partitions().then_some(destination.partitions),
+            compression: args.compression,
+            skips_invalid_lines: args.continue_on_error,
+            skipped: Arc::default(),
         }
-        Ok(parsed)
+    }
+
+    fn parse(&self, line: &Bytes, number: u64) -> Result<ParsedLine, StopReason> {
+        let parsed = self.template.record_of_line(line, number).map_err(StopReason::Record)?;
+        let Some(count) = self.partitions else { return Ok(ParsedLine { partition: None, ..parsed }) };
+        match parsed.partition {
+            Some(partition) if partition >= count => {
+                Err(StopReason::NoPartition { number, partition, last: count - 1 })
+            }
+            _ => Ok(parsed),
+        }
     }
 
     fn check_size(&self, parsed: &ParsedLine, number: u64) -> Result<(), StopReason> {

@@ -35,12 +35,25 @@ pub struct ProduceSummary {
     /// The first line that was sent and not acknowledged.
     #[serde(skip)]
     pub failed_line: Option<u64>,
+    /// The number of invalid lines that `--continue-on-error` has skipped.
+    #[serde(skip)]
+    pub skipped: u64,
+    /// Whether every line of the input was sent.
+    #[serde(skip)]
+    pub sent_all: bool,
     /// Whether the topic has more than one partition.
     #[serde(skip)]
     pub has_several_partitions: bool,
     /// Whether the command has `--resume`.
     #[serde(skip)]
     pub resumes: bool,
+}
+
+pub enum RecordOutcome {
+    Delivered(Delivered),
+    /// An earlier run with `--resume` appended the record, at an unknown offset.
+    AlreadyInLog,
+    Failed(Error),
 }
 
 impl ProduceSummary {
@@ -55,33 +68,29 @@ impl ProduceSummary {
     }
 
     /// Counts a record. Returns the error if the record was not acknowledged.
-    pub fn count(
-        &mut self,
-        outcome: Result<Option<Delivered>, Error>,
-        input_line: InputLine,
-        progress: &ProgressBar,
-    ) -> Option<Error> {
+    pub fn count(&mut self, outcome: RecordOutcome, input_line: InputLine, progress: &ProgressBar) -> Option<Error> {
         self.advance_past(input_line);
-        let error = match outcome {
-            Ok(delivered) => {
-                self.acked += 1;
-                self.repeated += u64::from(delivered.is_none_or(|delivered| delivered.repeated));
-                if let Some(Delivered { offset, partition, .. }) = delivered {
-                    self.partitions.insert(partition);
-                    self.last_offset = (self.partitions.len() == 1).then_some(offset);
-                    self.first_offset = self.last_offset.map(|last| self.first_offset.unwrap_or(last));
-                }
-                progress.inc(input_line.bytes);
-                return None;
+        match outcome {
+            RecordOutcome::Delivered(Delivered { offset, partition, repeated, .. }) => {
+                // Without --resume, duplicates come only from this run's own retries, which are not worth reporting.
+                self.repeated += u64::from(repeated && self.resumes);
+                self.partitions.insert(partition);
+                self.last_offset = (self.partitions.len() == 1).then_some(offset);
+                self.first_offset = self.last_offset.map(|last| self.first_offset.unwrap_or(last));
             }
-            Err(error) => error,
-        };
-        self.failed_line.get_or_insert(input_line.line);
-        match error.outcome() {
-            Outcome::NotWritten => self.not_written += 1,
-            Outcome::Unknown => self.unknown += 1,
+            RecordOutcome::AlreadyInLog => self.repeated += 1,
+            RecordOutcome::Failed(error) => {
+                self.failed_line.get_or_insert(input_line.line);
+                match error.outcome() {
+                    Outcome::NotWritten => self.not_written += 1,
+                    Outcome::Unknown => self.unknown += 1,
+                }
+                return Some(error);
+            }
         }
-        Some(error)
+        self.acked += 1;
+        progress.inc(input_line.bytes);
+        None
     }
 
     pub fn print(&self, format: Output) -> Result<(), Failure> {
@@ -156,8 +165,30 @@ fn long_line_advice(line: u64, resumes: bool) -> String {
     format!("continue with line {} (`tail -n +{}`), or skip such lines with --continue-on-error", line + 1, line + 1)
 }
 
-/// Builds the error message and exit code after an early stop. `sent_all` says whether every line was sent.
-pub fn failure(why: &StopReason, summary: &ProduceSummary, sent_all: bool) -> Failure {
+/// Says why the command has stopped, and what the user can do about it.
+fn explain(why: &StopReason, summary: &ProduceSummary) -> String {
+    let &ProduceSummary { acked, resumes, failed_line, .. } = summary;
+    let line = failed_line.unwrap_or(acked + 1);
+    match why {
+        // The node names the record's place in the batch, but the user knows lines.
+        StopReason::Response(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
+            format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, resumes))
+        }
+        StopReason::Response(error) if error.is_other_history() => format!("{why}; {AFTER_ROLLBACK}"),
+        StopReason::Response(Error::Server(ApiError::KeyRequired { .. })) => {
+            format!("line {line} has no key, but the topic is compacted; use --key or --key-delimiter")
+        }
+        StopReason::Line(too_long) => format!("{too_long}; {}", long_line_advice(too_long.number, resumes)),
+        StopReason::NoPartition { .. } if resumes && acked > 0 => {
+            format!("{why}; correct this line, because --resume uses the partitions that the topic had at first")
+        }
+        StopReason::NoPartition { .. } => format!("{why}; add partitions to the topic, or use --repartition"),
+        why => why.to_string(),
+    }
+}
+
+/// Builds the error message and exit code after an early stop.
+pub fn failure(why: &StopReason, summary: &ProduceSummary) -> Failure {
     let ProduceSummary { acked, not_written, unknown, resumes, .. } = summary;
     let exit_code = match why {
         _ if *unknown > 0 => UNKNOWN_OUTCOME,
@@ -169,30 +200,12 @@ pub fn failure(why: &StopReason, summary: &ProduceSummary, sent_all: bool) -> Fa
     let is_lost = matches!(why, StopReason::Response(error) if error.is_other_history());
     let written = if is_lost { "acknowledged, maybe lost since then:" } else { "acknowledged, in the log:" };
     let refused = if *resumes { "refused in this run:" } else { "refused, not in the log:" };
-    let why = match why {
-        // The node names the record's place in the batch, but the user knows lines.
-        StopReason::Response(Error::Server(ApiError::RecordTooLarge { bytes, max, .. })) => {
-            let line = summary.failed_line.unwrap_or(acked + 1);
-            format!("line {line} has {bytes} bytes, the limit is {max}; {}", long_line_advice(line, *resumes))
-        }
-        StopReason::Response(_) if is_lost => format!("{why}; {AFTER_ROLLBACK}"),
-        StopReason::Response(Error::Server(ApiError::KeyRequired { .. })) => {
-            let line = summary.failed_line.unwrap_or(acked + 1);
-            format!("line {line} has no key, but the topic is compacted; use --key or --key-delimiter")
-        }
-        StopReason::Line(too_long) => format!("{too_long}; {}", long_line_advice(too_long.number, *resumes)),
-        StopReason::NoPartition { .. } if *resumes && *acked > 0 => {
-            format!("{why}; correct this line, because --resume uses the partitions that the topic had at first")
-        }
-        StopReason::NoPartition { .. } => format!("{why}; add partitions to the topic, or use --repartition"),
-        why => why.to_string(),
-    };
-
+    let why = explain(why, summary);
     let mut message = format!(
         "{why}\n  {written:43}{acked}\n  {refused:43}{not_written}\n  sent with no response, maybe in the log:   \
          {unknown}"
     );
-    if !sent_all {
+    if !summary.sent_all {
         let first = summary.last_line + 1;
         message += &format!("\n  not sent: line {first} and all lines after it");
     }
@@ -213,9 +226,9 @@ mod tests {
         let mut summary = ProduceSummary::default();
         // Line 2 was skipped.
         for line in [1, 3] {
-            summary.count(Ok(None), InputLine { line, bytes: 5 }, &ProgressBar::hidden());
+            summary.count(RecordOutcome::AlreadyInLog, InputLine { line, bytes: 5 }, &ProgressBar::hidden());
         }
-        let message = failure(&StopReason::Interrupted, &summary, false).to_string();
+        let message = failure(&StopReason::Interrupted, &summary).to_string();
         assert!(message.contains("not sent: line 4 and all lines after it"), "{message}");
     }
 }

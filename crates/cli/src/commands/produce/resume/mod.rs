@@ -12,6 +12,7 @@ mod position;
 mod prefix;
 mod state;
 
+use super::ProduceArgs;
 use super::input::InputReader;
 use super::record::ParsedLine;
 use crate::failure::Failure;
@@ -32,10 +33,11 @@ const KEYLESS_RUN_LINES: u64 = 1000;
 /// Tracks which lines of the input file have been sent, and which of them the log already has.
 pub struct ResumeTracker {
     input_path: PathBuf,
-    file: Arc<Mutex<StateFile>>,
+    state_file: Arc<Mutex<StateFile>>,
     state: ResumeState,
-    /// The checksum of the file up to `state.sent_bytes`, as it was last saved, and the bytes read since then.
+    /// The checksum of the file up to `state.sent_bytes`, as it was last saved.
     digest: Digest,
+    /// The bytes that were read after those of `digest`.
     undigested: Vec<u8>,
     /// How much of `undigested` belongs to new lines. Only blank lines follow.
     unannounced_bytes: usize,
@@ -53,37 +55,32 @@ pub enum LineRoute {
 }
 
 impl ResumeTracker {
-    /// Locks the state of the input file, and opens this file. `flags` must be the same in each run.
+    /// Locks the state of the input file, and opens this file. The flags that shape the records must be the
+    /// same in each run.
     ///
     /// # Errors
     /// If another run is under way, or if the flags or the sent lines have changed.
-    pub async fn open(
-        input_path: PathBuf,
-        partition: Option<u32>,
-        accepts_copy: bool,
-        flags: Vec<String>,
-    ) -> Result<(ResumeTracker, InputReader), Failure> {
+    pub async fn open(args: &ProduceArgs) -> Result<(ResumeTracker, InputReader), Failure> {
+        let &ProduceArgs { partition, accept_copy, .. } = args;
+        let input_path = args.file.clone();
+        let flags = args.record_flags();
         blocking(move || {
             if input_path.as_os_str() == "-" || input_path.metadata().is_ok_and(|found| !found.is_file()) {
                 return Err(Failure::usage("--resume needs a regular file, because a later run reads it again"));
             }
             let input_path = state::resolve_link(input_path);
-            let (file, state) = StateFile::open(&input_path, accepts_copy)?;
+            let (file, state) = StateFile::open(&input_path, accept_copy)?;
             let mut state = state.unwrap_or_else(|| ResumeState { flags: flags.clone(), ..ResumeState::default() });
             state.lenient_lines.get_or_insert(state.sent_lines);
             if state.flags != flags {
-                let before = state.flags.join(" ");
-                let now = flags.join(" ");
-                return Err(cannot_resume(
-                    &input_path,
-                    &format!("the first run had `{before}`, and this run has `{now}`"),
-                ));
+                let why =
+                    format!("the first run had `{}`, and this run has `{}`", state.flags.join(" "), flags.join(" "));
+                return Err(cannot_resume(&input_path, &why));
             }
             let (digest, opened) = open_unchanged(&input_path, &state)?;
-            let file = Arc::new(Mutex::new(file));
             let tracker = ResumeTracker {
                 input_path,
-                file,
+                state_file: Arc::new(Mutex::new(file)),
                 state,
                 digest,
                 undigested: Vec::new(),
@@ -129,7 +126,7 @@ impl ResumeTracker {
         self.state.earlier_lines + self.to_skip.iter().copied().map(u64::from).sum::<u64>()
     }
 
-    /// See `ResumeState::lenient_lines`.
+    /// The number of leading lines that are parsed by the rules of version 0.2: see `ResumeState::lenient_lines`.
     pub fn lenient_lines(&self) -> u64 {
         self.state.lenient_lines.unwrap_or(0)
     }
@@ -172,9 +169,11 @@ impl ResumeTracker {
             return Ok(LineRoute::InTheLog);
         }
         let to_skip = &mut self.to_skip[partition as usize];
-        let route = if *to_skip == 0 { LineRoute::To(partition) } else { LineRoute::InTheLog };
-        *to_skip = to_skip.saturating_sub(1);
-        Ok(route)
+        if *to_skip == 0 {
+            return Ok(LineRoute::To(partition));
+        }
+        *to_skip -= 1;
+        Ok(LineRoute::InTheLog)
     }
 
     /// Records the new lines among the routed ones in the state file.
@@ -219,7 +218,7 @@ impl ResumeTracker {
     }
 
     async fn save(&self) -> Result<(), Failure> {
-        let file = self.file.clone();
+        let file = self.state_file.clone();
         let state = self.state.clone();
         blocking(move || file.lock().save(state)).await
     }
@@ -241,10 +240,8 @@ fn open_unchanged(input_path: &Path, state: &ResumeState) -> Result<(Digest, Inp
         }
         _ => {
             let sent = format!("{} ({} bytes)", counted(state.sent_lines, "line"), state.sent_bytes);
-            Err(cannot_resume(
-                input_path,
-                &format!("the file has changed in its first {sent}, which the log may have already"),
-            ))
+            let why = format!("the file has changed in its first {sent}, which the log may have already");
+            Err(cannot_resume(input_path, &why))
         }
     }
 }
