@@ -16,6 +16,7 @@ mod search;
 mod sequential;
 mod show;
 mod source;
+mod start;
 mod until;
 
 use crate::connect::{self, RespondingNode};
@@ -54,14 +55,7 @@ async fn consume(args: &ConsumeArgs, span: Option<TraceContext>, format: Output)
     let found = connect::started_node(&args.cluster.servers, args.cluster.timeout).await?;
     let quota =
         PrintQuota { records_left: args.count, bytes_left: args.max_bytes.map(|size| size.0), has_printed: false };
-    let layout = match &args.format {
-        Some(format) => RecordLayout::Format(format.clone()),
-        None if args.raw => RecordLayout::Raw,
-        None if args.json || format == Output::Json => RecordLayout::Json,
-        None => RecordLayout::Line,
-    };
-    let layout =
-        if args.tombstones && layout != RecordLayout::Json { RecordLayout::WithNull(layout.into()) } else { layout };
+    let layout = record_layout(args, format);
 
     if let Some(group) = &args.group {
         let client = connect_to_topic(args, found, span).await?;
@@ -88,6 +82,16 @@ async fn consume(args: &ConsumeArgs, span: Option<TraceContext>, format: Output)
     Ok(ExitCode::SUCCESS)
 }
 
+fn record_layout(args: &ConsumeArgs, format: Output) -> RecordLayout {
+    let layout = match &args.format {
+        Some(format) => RecordLayout::Format(format.clone()),
+        None if args.raw => RecordLayout::Raw,
+        None if args.json || format == Output::Json => return RecordLayout::Json,
+        None => RecordLayout::Line,
+    };
+    if args.tombstones { RecordLayout::WithNull(layout.into()) } else { layout }
+}
+
 async fn connect_to_topic(
     args: &ConsumeArgs,
     found: RespondingNode,
@@ -106,7 +110,7 @@ async fn open_confirmed(
     RecordSource::open(&client, args).await
 }
 
-/// Prints the records in groups, because each group takes a request for its decoding.
+/// Prints the records in chunks, because each chunk takes a request for its decoding.
 async fn print_decoded(
     args: &ConsumeArgs,
     client: TopicClient,
@@ -115,14 +119,14 @@ async fn print_decoded(
 ) -> Result<(), Failure> {
     let source = RecordSource::open(&client, args).await?;
     let records = stream::unfold(source, async |mut source| Some((source.next().await.transpose()?, source)));
-    let mut groups = pin!(records.try_ready_chunks(DECODED_RECORDS_MAX));
+    let mut chunks = pin!(records.try_ready_chunks(DECODED_RECORDS_MAX));
 
     let mut decoder = RecordDecoder::new(client, args);
     let mut buffer = Vec::new();
     while !quota.is_exhausted()
-        && let Some(group) = groups.next().await
+        && let Some(chunk) = chunks.next().await
     {
-        let (mut records, failure) = match group {
+        let (mut records, failure) = match chunk {
             Ok(records) => (records, None),
             Err(TryReadyChunksError(records, failure)) => (records, Some(failure)),
         };

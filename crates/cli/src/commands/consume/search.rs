@@ -5,7 +5,7 @@ use super::args::ConsumeArgs;
 use super::decode::{RecordDecoder, names_schema};
 use super::quota::PrintQuota;
 use super::show::RecordLayout;
-use super::source::partition_starts;
+use super::start::partition_starts;
 use super::until::EndPosition;
 use crate::args::{StartPosition, moment};
 use crate::failure::{Failure, INTERRUPTED};
@@ -78,7 +78,9 @@ impl TopicSearch {
         let client = client.with_bookmarks(Bookmarks::default());
         let topic = client.info().await.map_err(|error| Failure::call(&addr, error))?;
         let client = client.topic_id(topic.id);
-        args.until.map_or(Ok(()), |until| until.check_is_no_unix_time(&topic))?;
+        if let Some(until) = args.until {
+            until.check_is_no_unix_time(&topic)?;
+        }
 
         let now_ms = clock::wall_ms();
         let mut request = SearchRequest {

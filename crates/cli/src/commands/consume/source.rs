@@ -1,22 +1,25 @@
-//! [`RecordSource`] supplies the records for `seedlog consume` without a group or a search. It translates `--from` into
-//! a start for each partition and chooses a suitable reader. After a failure, it tells the user how to continue.
+//! [`RecordSource`] supplies the records for `seedlog consume` without a group or a search. It chooses a suitable
+//! reader. After a failure, it tells the user how to continue.
 
 use super::args::ConsumeArgs;
 use super::last::start_of_last;
 use super::local::SingleNodeReader;
 use super::sequential::{PartitionTail, SequentialReader};
+use super::start::{
+    PartitionStart, chosen_partitions, default_start, first_offset_since, partition_starts, start_in, start_offsets,
+    warn_if_past_the_end,
+};
 use super::until::EndPosition;
-use crate::args::{StartPosition, numbered_partitions, select_partition};
+use crate::args::StartPosition;
 use crate::connect;
 use crate::failure::{Failure, address_prefix};
 use seedlog_client::{
-    ApiError, Bookmarks, Client, DEFAULT_TOPIC, Error, Fetch, Partition, PartitionClient, Record, Start, TailError,
-    Topic, TopicClient, TopicTail,
+    ApiError, Bookmarks, Client, DEFAULT_TOPIC, Error, Partition, Record, Start, TailError, Topic, TopicClient,
+    TopicTail,
 };
 use seedlog_runtime::{Task, clock};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Bound, Range, RangeBounds as _};
-use std::time::Duration;
 
 pub struct RecordSource {
     reader: TopicReader,
@@ -30,6 +33,7 @@ pub struct RecordSource {
     /// The offset at which a new command should continue each partition: the one after the last returned record. A
     /// start relative to the end is entered from the outset, because the same flag would later mean another offset.
     resume_offsets: BTreeMap<u32, u64>,
+    /// Runs [`warn_if_past_the_end`] until the source is dropped.
     _warning: Option<Task<()>>,
 }
 
@@ -40,37 +44,8 @@ enum TopicReader {
     SingleNode(Box<SingleNodeReader>),
 }
 
-/// Where the command starts to read a partition.
-pub struct PartitionStart<'a> {
-    pub number: u32,
-    pub partition: &'a Partition,
-    pub start: Start,
-}
-
-impl PartitionStart<'_> {
-    /// The offsets from the start to the current end; all offsets if the start is a time. Warns of an open transaction.
-    ///
-    /// # Errors
-    /// If the partition ends before the start.
-    pub fn offsets(&self) -> Result<Range<u64>, Failure> {
-        let PartitionStart { number, partition, start } = *self;
-        let end = partition.stable_end();
-        let next = partition.next_offset;
-        if end < next {
-            tracing::warn!(partition = number, "offsets {end}..{next} are not shown until an open transaction ends");
-        }
-
-        match start {
-            Start::Offset(asked) if asked > next => Err(Failure::new(past_the_end(asked, number, next))),
-            Start::Offset(asked) => Ok(asked..end),
-            Start::Earliest | Start::Time(_) => Ok(partition.first_offset..end),
-            Start::Latest => Ok(end..end),
-        }
-    }
-}
-
 impl RecordSource {
-    /// `cluster` addresses the topic.
+    /// The records of the topic of `client`, as the leader confirms them.
     ///
     /// # Errors
     /// If the topic or the partition does not exist, or without `--follow` if a partition ends before `--from`.
@@ -115,14 +90,14 @@ impl RecordSource {
     /// # Errors
     /// If this node does not know the topic or the partition.
     pub async fn open_local(client: &Client, addr: &str, args: &ConsumeArgs) -> Result<RecordSource, Failure> {
-        let &ConsumeArgs { partition, from, .. } = args;
+        let from = args.from;
         let failed = |error| Failure::call(addr, error);
         let topic = client.local_info().await.map_err(failed)?;
 
         let now_ms = clock::wall_ms();
         let client = client.topic_id(topic.id);
         let mut local = SingleNodeReader::new(client.clone());
-        for (number, partition) in chosen_partitions(&topic, partition)? {
+        for (number, partition) in chosen_partitions(&topic, args.partition)? {
             let start = match from {
                 StartPosition::Last(count) if topic.may_have_gaps() => {
                     let read = async |fetch| client.partition(number).fetch_page(fetch).await;
@@ -143,7 +118,9 @@ impl RecordSource {
         addr: &str,
         now_ms: u64,
     ) -> Result<RecordSource, Failure> {
-        args.until.map_or(Ok(()), |until| until.check_is_no_unix_time(topic))?;
+        if let Some(until) = args.until {
+            until.check_is_no_unix_time(topic)?;
+        }
         let since_ms = match args.from {
             StartPosition::Time(moment) if !args.follow => Bound::Included(moment.unix_ms(now_ms)),
             _ => Bound::Unbounded,
@@ -169,24 +146,23 @@ impl RecordSource {
     /// # Errors
     /// If no node responds in time, or if the next record or the topic was deleted.
     pub async fn next(&mut self) -> Result<Option<Record>, Failure> {
-        let next = loop {
+        loop {
             let next = match &mut self.reader {
                 TopicReader::Sequential(parts) => parts.next().await,
                 TopicReader::Concurrent(tail) => tail.next().await.map(Some),
                 TopicReader::SingleNode(local) => local.next().await,
             };
-            let Ok(Some(record)) = &next else { break next };
+            let Some(record) = next.map_err(|error| self.failure(error))? else { return Ok(None) };
             match &mut self.reader {
                 TopicReader::Sequential(parts) if record.offset >= self.end_offset => parts.end_partition(),
                 TopicReader::SingleNode(local) if record.offset >= self.end_offset => local.end_partition(),
-                _ if self.times_ms.contains(&record.timestamp_ms()) => break next,
+                _ if self.times_ms.contains(&record.timestamp_ms()) => {
+                    self.resume_offsets.insert(record.partition, record.offset + 1);
+                    return Ok(Some(record));
+                }
                 _ => {}
             }
-        };
-        if let Ok(Some(record)) = &next {
-            self.resume_offsets.insert(record.partition, record.offset + 1);
         }
-        next.map_err(|error| self.failure(error))
     }
 
     /// Converts a read error into a failure whose message names the flags with which to continue.
@@ -235,29 +211,6 @@ async fn find_topic(client: &TopicClient, name: &str, from: StartPosition, follo
     client.info().await
 }
 
-/// Translates `--from` for the given partition of `topic`, or else for all.
-pub async fn partition_starts<'a>(
-    client: &TopicClient,
-    addr: &str,
-    topic: &'a Topic,
-    partition: Option<u32>,
-    from: StartPosition,
-    now_ms: u64,
-) -> Result<Vec<PartitionStart<'a>>, Failure> {
-    let mut starts = Vec::new();
-    for (number, partition) in chosen_partitions(topic, partition)? {
-        let start = match from {
-            StartPosition::Last(count) if topic.may_have_gaps() => {
-                let read = async |fetch| client.partition(number).fetch_page(fetch).await;
-                start_of_last(partition, count, read).await.map_err(|error| Failure::call(addr, error))?
-            }
-            _ => start_in(partition, from, now_ms),
-        };
-        starts.push(PartitionStart { number, partition, start });
-    }
-    Ok(starts)
-}
-
 /// Reads the partitions one after another, each up to its current end.
 async fn read_to_ends(client: &TopicClient, addr: &str, starts: &[PartitionStart<'_>]) -> Result<TopicReader, Failure> {
     let mut parts = VecDeque::new();
@@ -302,70 +255,4 @@ fn follow_partition(client: &TopicClient, only: &PartitionStart<'_>) -> TopicRea
     let tail = client.partition(only.number).tail(only.start);
     let part = PartitionTail { number: only.number, tail, end: None, seeks_earliest: only.start == Start::Earliest };
     TopicReader::Sequential(SequentialReader::new(VecDeque::from([part])))
-}
-
-/// The starts that are offsets, by partition.
-fn start_offsets(starts: &[PartitionStart<'_>]) -> BTreeMap<u32, u64> {
-    let mut offsets = BTreeMap::new();
-    for chosen in starts {
-        if let Start::Offset(offset) = chosen.start {
-            offsets.insert(chosen.number, offset);
-        }
-    }
-    offsets
-}
-
-/// Translates `--from` for a partition that may not exist yet.
-fn default_start(from: StartPosition, now_ms: u64) -> Start {
-    match from {
-        StartPosition::Earliest => Start::Earliest,
-        StartPosition::Latest | StartPosition::Last(_) => Start::Offset(0),
-        StartPosition::Offset(offset) => Start::Offset(offset),
-        StartPosition::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
-    }
-}
-
-/// The partition that `--partition` names, or else all, with their numbers.
-fn chosen_partitions(topic: &Topic, given: Option<u32>) -> Result<Vec<(u32, &Partition)>, Failure> {
-    match given {
-        Some(_) => Ok(vec![select_partition(topic, given)?]),
-        None => Ok(numbered_partitions(topic).collect()),
-    }
-}
-
-/// Translates `--from` into a position in `partition`.
-fn start_in(partition: &Partition, from: StartPosition, now_ms: u64) -> Start {
-    match from {
-        StartPosition::Earliest => Start::Earliest,
-        StartPosition::Latest => Start::Offset(partition.stable_end()),
-        StartPosition::Offset(offset) => Start::Offset(offset),
-        StartPosition::Last(count) => {
-            Start::Offset(partition.stable_end().saturating_sub(count).max(partition.first_offset))
-        }
-        StartPosition::Time(moment) => Start::Time(moment.unix_ms(now_ms)),
-    }
-}
-
-/// Warns if the start offset `asked` is past the end of a selected partition, since records appended before that offset
-/// will be skipped. This runs as a separate task, because it needs a leader and the tail may not.
-async fn warn_if_past_the_end(client: TopicClient, partition: Option<u32>, asked: u64) {
-    let Ok(topic) = client.info().await else { return };
-    let mut chosen = numbered_partitions(&topic).filter(|(number, _)| partition.is_none_or(|given| given == *number));
-    if let Some((number, short)) = chosen.find(|(_, partition)| partition.next_offset < asked) {
-        tracing::warn!("{}; the command skips the records before it", past_the_end(asked, number, short.next_offset));
-    }
-}
-
-fn past_the_end(asked: u64, partition: u32, end: u64) -> String {
-    format!("offset {asked} is past the end of partition {partition}, which is {end}")
-}
-
-/// The offset of the first record whose timestamp is `since_ms` or later, if there is one.
-async fn first_offset_since(client: &PartitionClient, since_ms: i64) -> Result<Option<u64>, Error> {
-    let fetch = Fetch { start: Start::Time(since_ms), records_max: 1, bytes_max: 0, wait: Duration::ZERO };
-    match client.fetch(fetch).await {
-        Ok(records) => Ok(records.first().map(|record| record.offset)),
-        Err(error) if error.out_of_range().is_some() => Ok(None),
-        Err(error) => Err(error),
-    }
 }

@@ -1,7 +1,8 @@
 //! `seedlog topic defaults`: shows or changes the cluster's defaults for retention and message size. If a change may
 //! delete existing records, the command estimates the loss and asks for confirmation.
 
-use super::settings::{Limit, check_keeps_records, deleted_at_once};
+use super::loss::deleted_at_once;
+use super::settings::{Limit, check_keeps_records};
 use super::show;
 use crate::args::moment::Age;
 use crate::args::size::Size;

@@ -4,5 +4,6 @@ pub mod defaults;
 pub mod delete;
 pub mod delete_key;
 mod lookup;
+mod loss;
 pub mod settings;
 pub mod show;

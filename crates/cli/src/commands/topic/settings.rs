@@ -1,7 +1,8 @@
 //! `seedlog topic create`, `set` and `fence`: create a topic and change its settings. A change that cannot be undone
-//! needs a confirmation. If it may delete existing records, `set` estimates the loss.
+//! needs a confirmation. If it may delete existing records, `set` shows the estimate of `loss.rs`.
 
 use super::lookup::{ExistingTopic, TopicArgs, describe};
+use super::loss::deleted_by_change;
 use super::show;
 use crate::args::moment::Age;
 use crate::args::size::Size;
@@ -10,7 +11,7 @@ use crate::failure::{Exit, Failure};
 use crate::output::question::{confirm_action, confirm_current};
 use crate::output::{self, Output, counted};
 use clap::{ArgGroup, Args};
-use seedlog_client::{ApiError, Client, ConfigChange, DEFAULT_TOPIC, Error, Retention, Topic, TopicChange};
+use seedlog_client::{ApiError, Client, ConfigChange, Error, Topic, TopicChange};
 use seedlog_state::settings::ConfigKey;
 use std::str::FromStr;
 
@@ -264,6 +265,7 @@ fn outline(topic: &Topic) -> String {
 
 pub async fn set(mut args: SetArgs, format: Output) -> Exit {
     args.settings.move_configs_to_flags()?;
+    // An empty source ends the mirroring, and a limit of 0 means no limit.
     let mut change = TopicChange { mirror_of: args.writable.then(String::new), ..args.settings.change()? };
     if args.none {
         change.bytes_max = Some(0);
@@ -271,16 +273,8 @@ pub async fn set(mut args: SetArgs, format: Output) -> Exit {
     }
 
     let ExistingTopic { addr, client, topic, .. } = args.topic.open().await?;
-    let what = async || {
-        let (topic, described) = describe(&client, &addr).await?;
-        let effective =
-            with_inherited_limits(&client, &topic, &change).await.map_err(|error| Failure::call(&addr, error))?;
-        let deleted =
-            [deleted_at_once(&topic, &effective, described.counted_ms), deleted_by_compaction(&topic, &change)];
-        Ok(deleted.into_iter().flatten().reduce(|first, second| format!("{first} and {second}")))
-    };
     if !args.yes {
-        confirm_current(what).await?;
+        confirm_current(async || deleted_by_change(&client, &addr, &change).await).await?;
         confirm_permanent_changes(&topic, &change)?;
     }
 
@@ -297,12 +291,17 @@ pub async fn set(mut args: SetArgs, format: Output) -> Exit {
 
     let SettingFlags { max_age, max_bytes, cleanup_policy, config, .. } = &args.settings;
     let has_retention = args.none || max_age.is_some() || max_bytes.is_some() || cleanup_policy.is_some();
-    let lines = [
-        change.partitions.map(|_| format!("partitions: {}\n", topic.partitions.len())),
-        has_retention.then(|| format!("retention: {}\n", show::retention_text(&topic))),
-        change.mirror_of.map(|_| format!("writable: {}\n", show::writable_text(&topic))),
-    ];
-    let text: String = lines.into_iter().flatten().chain(config.iter().map(config_line)).collect();
+    let mut text = String::new();
+    if change.partitions.is_some() {
+        text += &format!("partitions: {}\n", topic.partitions.len());
+    }
+    if has_retention {
+        text += &format!("retention: {}\n", show::retention_text(&topic));
+    }
+    if args.writable {
+        text += &format!("writable: {}\n", show::writable_text(&topic));
+    }
+    text.extend(config.iter().map(config_line));
     output::change(format, &show::as_json(&topic), &text)
 }
 
@@ -330,28 +329,6 @@ fn confirm_permanent_changes(topic: &Topic, change: &TopicChange) -> Result<(), 
     Ok(())
 }
 
-/// Adds the cluster's defaults to `change` where the topic begins to inherit them: it returns to a default, or stops
-/// being mirrored.
-async fn with_inherited_limits(client: &Client, topic: &Topic, change: &TopicChange) -> Result<TopicChange, Error> {
-    let was_mirrored = !topic.mirror_of.is_empty();
-    let begins_to_inherit = |key: ConfigKey, has_own: bool| {
-        let is_reset = change.configs.iter().any(|config| config.name == key.definition().name);
-        if was_mirrored { change.mirror_of.is_some() && (is_reset || !has_own) } else { is_reset }
-    };
-    let inherits_age = begins_to_inherit(ConfigKey::RetentionMs, topic.has_own_age_ms_max);
-    let inherits_size = begins_to_inherit(ConfigKey::RetentionBytes, topic.has_own_bytes_max);
-    if !inherits_age && !inherits_size {
-        return Ok(change.clone());
-    }
-
-    let defaults = client.topic_defaults().await?.retention.unwrap_or_default();
-    Ok(TopicChange {
-        age_ms_max: change.age_ms_max.or(inherits_age.then_some(defaults.age_ms_max)),
-        bytes_max: change.bytes_max.or(inherits_size.then_some(defaults.bytes_max)),
-        ..change.clone()
-    })
-}
-
 /// Warns if the nodes cannot honour a new `max.message.bytes`. The change is made, so a failed call is not an error.
 async fn warn_of_lower_limits(client: &Client, changed: &[ConfigChange]) {
     if changed.iter().any(|config| config.name == ConfigKey::MaxMessageBytes.definition().name)
@@ -372,98 +349,4 @@ pub async fn fence(args: FenceArgs, format: Output) -> Exit {
     let topic = client.set_topic(change).await.map_err(|error| Failure::change(&addr, error))?;
     let fencing = topic.fencing.unwrap_or_default();
     output::change(format, &show::fencing_json(fencing), &format!("fencing: {}\n", show::fencing_text(fencing)))
-}
-
-/// The records that are deleted if the change enables compaction, in words.
-fn deleted_by_compaction(topic: &Topic, change: &TopicChange) -> Option<String> {
-    let will_compact = change.cleanup_policy.as_ref()?.contains("compact");
-    let records = show::record_count(topic);
-    if !will_compact || topic.is_compacted() || records == 0 || topic.name == DEFAULT_TOPIC {
-        return None;
-    }
-
-    let all = counted(records, "record");
-    Some(format!(
-        "all but the last record of each key, and later the tombstones ({:?} has {}{all})",
-        topic.name,
-        show::count_qualifier(topic)
-    ))
-}
-
-/// Describes the records that new retention limits may delete immediately. `counted_ms` is the sum of the log's time
-/// counts, which bounds the age of its records.
-pub(super) fn deleted_at_once(topic: &Topic, change: &TopicChange, counted_ms: u64) -> Option<String> {
-    /// How far `counted_ms` can lag behind, given that the leader commits a time count once a minute.
-    const UNCOUNTED_MS_MAX: u64 = 65_000;
-    let stored = topic.retention.unwrap_or_default();
-    let records = show::record_count(topic);
-    let all = counted(records, "record");
-    if show::ignores_limits(change.cleanup_policy.as_ref().unwrap_or(&topic.cleanup_policy)) {
-        return None;
-    }
-
-    let current_limits = if show::ignores_limits(&topic.cleanup_policy) { Retention::default() } else { stored };
-    let log_age_ms = counted_ms + UNCOUNTED_MS_MAX;
-    let oldest_ms = if current_limits.age_ms_max > 0 { current_limits.age_ms_max.min(log_age_ms) } else { log_age_ms };
-    let age_ms_max = change.age_ms_max.unwrap_or(stored.age_ms_max);
-    let mut deleted = Vec::new();
-    if (1..oldest_ms).contains(&age_ms_max) {
-        deleted.push(format!("the records older than {} (at most {all})", Age(age_ms_max)));
-    }
-
-    let max = change.bytes_max.unwrap_or(stored.bytes_max);
-    if max > 0 && max != current_limits.bytes_max {
-        let is_lowered = current_limits.bytes_max == 0 || max < current_limits.bytes_max;
-        // The leader trims at segment boundaries, and leaves at least the limit.
-        let too_large = topic.partitions.iter().filter(|partition| partition.bytes > max);
-        let excess: u64 = too_large.map(|partition| partition.bytes - max).sum();
-        if is_lowered && show::is_size_estimated(topic) {
-            deleted.push(format!("the oldest records of each partition above {max} bytes (at most {all})"));
-        } else if excess > 0 {
-            deleted.push(format!("the oldest records, up to about {excess} bytes"));
-        }
-    }
-
-    (records > 0 && !deleted.is_empty()).then(|| deleted.join(" and "))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_size_limit_names_the_most_that_it_deletes() {
-        let partition = |bytes| seedlog_client::Partition { next_offset: 1, bytes, ..Default::default() };
-        let topic = Topic { partitions: vec![partition(151), partition(100)], ..Topic::default() };
-        let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(100), ..Default::default() }, 0);
-        assert_eq!(asked.unwrap(), "the oldest records, up to about 51 bytes");
-
-        let trimmed = seedlog_client::Partition { first_offset: 5, next_offset: 7, ..Default::default() };
-        let topic = Topic { partitions: vec![trimmed], ..Topic::default() };
-        let asked = deleted_at_once(&topic, &TopicChange { bytes_max: Some(1 << 20), ..Default::default() }, 0);
-        assert_eq!(asked.unwrap(), "the oldest records of each partition above 1048576 bytes (at most 2 records)");
-    }
-
-    #[test]
-    fn an_age_limit_asks_if_the_log_has_counted_so_long_or_may_have_by_now() {
-        let partition = seedlog_client::Partition { next_offset: 1, ..Default::default() };
-        let topic = Topic { partitions: vec![partition], ..Topic::default() };
-        let asks = |age_ms, counted_ms| {
-            deleted_at_once(&topic, &TopicChange { age_ms_max: Some(age_ms), ..Default::default() }, counted_ms)
-                .is_some()
-        };
-        assert_eq!([asks(1_000, 0), asks(600_000, 0), asks(600_000, 600_000)], [true, false, true]);
-    }
-
-    #[test]
-    fn a_shorter_age_limit_asks_only_if_the_log_may_be_so_old() {
-        let partitions = vec![seedlog_client::Partition { next_offset: 1, ..Default::default() }];
-        let retention = Some(Retention { age_ms_max: 900_000, ..Retention::default() });
-        let topic = Topic { partitions, retention, ..Topic::default() };
-        let change = TopicChange { age_ms_max: Some(600_000), ..Default::default() };
-        assert_eq!(
-            [0, 600_000].map(|counted_ms| deleted_at_once(&topic, &change, counted_ms).is_some()),
-            [false, true]
-        );
-    }
 }

@@ -11,7 +11,9 @@ use crate::output::{self, Output, counted};
 use clap::Args;
 use indicatif::DecimalBytes;
 use seedlog_api::rounded_age;
-use seedlog_client::{BlockingTransaction, Fencing, ListTopicsResponse, Partition, Retention, Topic, TopicConfig};
+use seedlog_client::{
+    BlockingTransaction, DescribeTopicResponse, Fencing, ListTopicsResponse, Partition, Retention, Topic, TopicConfig,
+};
 use serde_json::{Value, json};
 
 pub const LIST_HELP: &str = "\
@@ -75,40 +77,40 @@ pub async fn describe(args: DescribeArgs, format: Output) -> Exit {
     json["blocking_transactions"] = described.blocking_transactions.iter().map(blocking_json).collect();
     json["declared_replication_factor"] = described.declared_replication_factor.into();
 
+    let settings = settings_text(&topic, &described);
+    let configs = configs_table(&described.configs);
+    let partitions = partitions_table(&topic);
+    let transactions = blocking_table(&topic, &described.blocking_transactions);
+    output::result(format, &json, &format!("{settings}\n{configs}{partitions}{transactions}"))
+}
+
+fn settings_text(topic: &Topic, described: &DescribeTopicResponse) -> String {
+    let partitions = counted(topic.partitions.len() as u64, "partition");
     let qualifier = if described.message_bytes_max().is_some() { " without compression" } else { "" };
-    let mut settings = vec![
-        (
-            "records",
-            format!(
-                "{}{} in {}",
-                count_qualifier(&topic),
-                record_count(&topic),
-                counted(topic.partitions.len() as u64, "partition")
-            ),
-        ),
-        ("retention", retention_text(&topic)),
+    let mut rows = vec![
+        ("records", format!("{}{} in {partitions}", count_qualifier(topic), record_count(topic))),
+        ("retention", retention_text(topic)),
         ("fencing", fencing_text(topic.fencing.unwrap_or_default())),
-        ("writable", writable_text(&topic)),
+        ("writable", writable_text(topic)),
         ("record limit", format!("{}{qualifier}", Size(described.record_bytes_max))),
         ("batch limit", Size(described.batch_bytes_max).to_string()),
     ];
     if topic.is_compacted() {
-        settings.insert(2, ("compaction", compaction_text(&topic)));
+        rows.insert(2, ("compaction", compaction_text(topic)));
     }
     if let Some(factor) = described.declared_replication_factor {
-        settings.push(("replicas", format!("all voters; Kafka clients see the declared factor of {factor}")));
+        rows.push(("replicas", format!("all voters; Kafka clients see the declared factor of {factor}")));
     }
+    rows.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect()
+}
 
-    let settings: String = settings.iter().map(|(name, value)| format!("{name:12}  {value}\n")).collect();
+fn partitions_table(topic: &Topic) -> String {
     let row = |(number, partition): (u32, &Partition)| {
         let Partition { first_offset, next_offset, bytes, last_time_ms, .. } = *partition;
         let last = if last_time_ms > 0 { moment::format_timestamp(last_time_ms) } else { "never".to_owned() };
         [number.to_string(), format!("{first_offset}..{next_offset}"), DecimalBytes(bytes).to_string(), last]
     };
-    let partitions = table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered_partitions(&topic).map(row));
-    let configs = configs_table(&described.configs);
-    let transactions = blocking_table(&topic, &described.blocking_transactions);
-    output::result(format, &json, &format!("{settings}\n{configs}{partitions}{transactions}"))
+    table(["PARTITION", "OFFSETS", "SIZE", "LAST APPEND"], numbered_partitions(topic).map(row))
 }
 
 /// Formats the partitions that open transactions hold back, after a blank line. Empty if there are none.
