@@ -79,6 +79,17 @@ impl Settings {
         config.http_hosts = self.http_hosts(&config);
         config.schema_registry = self.open_schema_registry()?;
 
+        self.configure_limits(&mut config)?;
+        config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
+        config.scrub_bytes_per_s = self.scrub_rate.value.0;
+
+        config.check().map_err(|bad| self.out_of_range(bad.name(), bad.to_string()))?;
+        self.check_segments_fit()?;
+        Ok(config)
+    }
+
+    /// Sets the limits of requests, memory and disk space.
+    fn configure_limits(&self, config: &mut Config) -> Result<(), SettingError> {
         config.limits.record_bytes_max = bytes(&self.record_bytes_max);
         config.limits.batch_bytes_max = bytes(&self.batch_bytes_max);
         config.limits.transaction_timeout_ms_max = self.transaction_timeout_max.value.0.try_into().unwrap_or(u32::MAX);
@@ -89,12 +100,7 @@ impl Settings {
         config.log.segment_bytes_max = self.segment_bytes_max.value.0;
         config.reserve_bytes = self.reserve_bytes.value.0;
         config.reserve_grows = self.reserve_bytes.from == SettingSource::Default;
-        config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
-        config.scrub_bytes_per_s = self.scrub_rate.value.0;
-
-        config.check().map_err(|bad| self.out_of_range(bad.name(), bad.to_string()))?;
-        self.check_segments_fit()?;
-        Ok(config)
+        Ok(())
     }
 
     /// Resolves the addresses on which the node serves its clients.
@@ -208,20 +214,21 @@ impl Settings {
             return Ok(());
         }
 
-        let (host, from) = match &self.advertise_host {
-            Some(host) => (host.value.0.clone(), &host.from),
+        let host = match &self.advertise_host {
+            Some(host) => host.value.0.clone(),
             // The node listens on all addresses: other nodes use the machine's name. A single node needs no name.
             None if listen_at.ip().is_unspecified() => {
                 let host = machine_name();
                 let is_alone = config.join.is_empty() && config.bootstrap_expect.is_empty();
                 let is_known = resolve(&at(&host, bind.port)).await.is_ok();
-                (if is_alone && !is_known { Ipv4Addr::LOCALHOST.to_string() } else { host }, from)
+                if is_alone && !is_known { Ipv4Addr::LOCALHOST.to_string() } else { host }
             }
             None => return Ok(()),
         };
 
         // Gossip needs an IP address. For gRPC the peers look the name up at each connection.
-        let advertised = resolve_setting("advertise-host", &at(&host, bind.port), from).await?;
+        let host_from = self.advertise_host.as_ref().map_or(from, |host| &host.from);
+        let advertised = resolve_setting("advertise-host", &at(&host, bind.port), host_from).await?;
         config.gossip_advertised = Some(advertised.ip());
         config.rpc_advertised = Some(host);
         Ok(())

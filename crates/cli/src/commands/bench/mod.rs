@@ -88,14 +88,14 @@ async fn measure(
     file_system: Option<String>,
     mut signals: Signals,
 ) -> Result<BenchReport, Failure> {
-    let cluster = ClusterOptions {
+    let cluster_options = ClusterOptions {
         dialer: dialer.clone(),
         call_timeout: RESPONSE_TIMEOUT,
         attempt_timeout: RESPONSE_TIMEOUT,
         ..ClusterOptions::default()
     };
 
-    let options = Options {
+    let node_options = Options {
         compression: seedlog_client::Compression::None,
         dialer,
         response_timeout: RESPONSE_TIMEOUT,
@@ -105,7 +105,7 @@ async fn measure(
         tail_records_max: workload.batch_records,
     };
 
-    let node = Client::connect_with(&addr, options)?;
+    let node = Client::connect_with(&addr, node_options)?;
     let (topic, origin) = seedlog_runtime::select! {
         opened = topic::open(args, &node, &addr) => opened?,
         () = signals.next() => return Err(nothing_measured()),
@@ -113,7 +113,7 @@ async fn measure(
 
     let clients = BenchClients {
         node: node.topic(&topic.name).topic_id(topic.id),
-        topic: Cluster::connect_with([&addr], cluster)?.topic(&topic.name).topic_id(topic.id),
+        topic: Cluster::connect_with([&addr], cluster_options)?.topic(&topic.name).topic_id(topic.id),
         partitions: topic.partitions.as_slice().into(),
     };
     let mut runner = PhaseRunner { clients, addr, workload, signals, rate: None };
@@ -122,21 +122,16 @@ async fn measure(
         topic::delete_temporary(&runner.clients.node, &topic.name, &mut runner.signals).await;
     }
 
-    let (warm_up, done) = phases?;
-    let PhaseRunner { addr, workload, .. } = runner;
-    let figures = done.recorder.statistics(done.elapsed);
-    let warm_up_records = warm_up.recorder.statistics(warm_up.elapsed).records;
-    let partitions = topic.partitions.len();
-    let topic = topic.name;
+    let RunResult { warm_up, measured } = phases?;
     Ok(BenchReport {
-        addr,
+        addr: runner.addr,
         file_system,
-        topic,
-        partitions,
-        workload,
-        warm_up_records,
-        interrupted: done.interrupted,
-        figures,
+        partitions: topic.partitions.len(),
+        topic: topic.name,
+        workload: runner.workload,
+        warm_up_records: warm_up.recorder.statistics(warm_up.elapsed).records,
+        interrupted: measured.interrupted,
+        figures: measured.recorder.statistics(measured.elapsed),
     })
 }
 
@@ -155,13 +150,13 @@ struct PhaseResult {
     interrupted: bool,
 }
 
+struct RunResult {
+    warm_up: PhaseResult,
+    measured: PhaseResult,
+}
+
 impl PhaseRunner {
-    /// Returns the results of the warm-up and of the measurement.
-    async fn run_phases(
-        &mut self,
-        args: &BenchArgs,
-        origin: TopicOrigin,
-    ) -> Result<(PhaseResult, PhaseResult), Failure> {
+    async fn run_phases(&mut self, args: &BenchArgs, origin: TopicOrigin) -> Result<RunResult, Failure> {
         let until = args.count.map_or(PhaseLength::Elapsed(args.duration), PhaseLength::Records);
         match self.workload.mode {
             Mode::Consume if origin == TopicOrigin::Existing => {}
@@ -177,7 +172,7 @@ impl PhaseRunner {
         if warm_up.interrupted {
             return Err(nothing_measured());
         }
-        Ok((warm_up, self.run_phase("measuring", until).await?))
+        Ok(RunResult { warm_up, measured: self.run_phase("measuring", until).await? })
     }
 
     /// Makes calls and shows a progress bar on a terminal. After Ctrl-C it waits for the open calls.

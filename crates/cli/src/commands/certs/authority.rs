@@ -60,7 +60,7 @@ impl ExistingCertificate {
     /// # Errors
     /// If the file cannot be read or has no certificate, because a renewal would then lose its names.
     pub fn read(dir: &Path, name: &str, has_common_name: bool) -> Result<Option<ExistingCertificate>, Failure> {
-        let path = cert_and_key_paths(dir, name).0;
+        let path = certificate_path(dir, name);
         if !files::path_exists(&path) {
             return Ok(None);
         }
@@ -101,19 +101,14 @@ impl CertificateAuthority {
         let certificate = params.self_signed(&key).map_err(Failure::new)?;
         let files = cert_and_key_files(dir, CA_FILE_STEM, certificate.pem(), &key);
         let expires_ms = clock::wall_ms() + CA_VALID_FOR.0;
-        Ok((
-            CertificateAuthority {
-                issuer: Issuer::new(params, key),
-                certificate: certificate.der().to_vec(),
-                expires_ms,
-            },
-            files,
-        ))
+        let certificate = certificate.der().to_vec();
+        Ok((CertificateAuthority { issuer: Issuer::new(params, key), certificate, expires_ms }, files))
     }
 
     /// Reads the authority that is in `dir`. During a CA rotation, `ca.pem` has two; the key selects one.
     pub fn read(dir: &Path) -> Result<CertificateAuthority, Failure> {
-        let (certificate, key) = cert_and_key_paths(dir, CA_FILE_STEM);
+        let certificate = certificate_path(dir, CA_FILE_STEM);
+        let key = key_path(dir, CA_FILE_STEM);
         let bad = |path: &Path, why: &str| Failure::new(format!("{}: {why}", path.display()));
         let pair = KeyPair::from_pem(&files::read(&key)?)
             .map_err(|error| bad(&key, &format!("it is not a private key that seedlog can use: {error}")))?;
@@ -195,11 +190,17 @@ fn generate_key() -> Result<KeyPair, Failure> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Failure::new)
 }
 
-fn cert_and_key_paths(dir: &Path, name: &str) -> (PathBuf, PathBuf) {
-    (dir.join(format!("{name}.pem")), dir.join(format!("{name}-key.pem")))
+fn certificate_path(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.pem"))
+}
+
+fn key_path(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}-key.pem"))
 }
 
 fn cert_and_key_files(dir: &Path, name: &str, certificate: String, key: &KeyPair) -> [NewFile; 2] {
-    let (path, key_path) = cert_and_key_paths(dir, name);
-    [NewFile::public(path, certificate), NewFile::secret(key_path, key.serialize_pem())]
+    [
+        NewFile::public(certificate_path(dir, name), certificate),
+        NewFile::secret(key_path(dir, name), key.serialize_pem()),
+    ]
 }

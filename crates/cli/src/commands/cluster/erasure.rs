@@ -1,7 +1,7 @@
 //! `seedlog cluster erase-deleted` and `erasure`: remove deleted records from the disks, now or after a delay.
 
 use crate::args::moment::Age;
-use crate::connect::{self, ClusterConnection, Connection, RespondingNode};
+use crate::connect::{self, ClusterConnection, Connection};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, progress, question};
 use clap::Args;
@@ -101,10 +101,9 @@ pub async fn show_or_set(args: ErasureArgs, format: Output) -> Exit {
 pub async fn erase_deleted(args: EraseDeletedArgs, format: Output) -> Exit {
     let connection = ClusterConnection { servers: args.connection, timeout: Some(args.timeout) };
     let node = connect::node(&connection.servers).await?;
-    let RespondingNode { addr, client, .. } = &node;
-    let addr = addr.clone();
+    let addr = node.addr.clone();
     if !args.yes {
-        let log_bytes = client.list_topics().await.map_err(|error| Failure::call(&addr, error))?.bytes;
+        let log_bytes = node.client.list_topics().await.map_err(|error| Failure::call(&addr, error))?.bytes;
         let warning = format!(
             "Each node rewrites up to {}. Afterwards, only an existing backup can restore them.",
             DecimalBytes(log_bytes)
@@ -114,20 +113,20 @@ pub async fn erase_deleted(args: EraseDeletedArgs, format: Output) -> Exit {
 
     let (cluster, timeout) = connect::cluster_of(node, &connection).await?;
     cluster.erase_deleted().await.map_err(|error| Failure::change(&addr, error))?;
-    wait_until_erased(&cluster, timeout)
-        .await
-        .map_err(|why| Failure::new(format!("the erasure is not known to be complete, and continues: {why}")))?;
+    wait_until_erased(&cluster, timeout).await?;
     let text = "all members have erased the deleted records; see --help for what remains\n";
     output::change(format, &json!({ "is_erased": true }), text)
 }
 
 /// Shows the progress of the slowest member. Fails with the reason after `timeout` without any progress.
-async fn wait_until_erased(cluster: &Cluster, timeout: Duration) -> Result<(), String> {
+async fn wait_until_erased(cluster: &Cluster, timeout: Duration) -> Result<(), Failure> {
+    let unconfirmed =
+        |why: String| Failure::new(format!("the erasure is not known to be complete, and continues: {why}"));
     let bar = progress::bar(Some(0), "{bar:40} {bytes}/{total_bytes} {msg}");
     let mut unerased = Vec::new();
     let mut changed_at = clock::now();
     loop {
-        let erasure = cluster.erasure().await.map_err(|error| error.to_string())?;
+        let erasure = cluster.erasure().await.map_err(|error| unconfirmed(error.to_string()))?;
         if !erasure.is_requested {
             bar.finish_and_clear();
             return Ok(());
@@ -138,7 +137,7 @@ async fn wait_until_erased(cluster: &Cluster, timeout: Duration) -> Result<(), S
             changed_at = clock::now();
         } else if changed_at.elapsed() > timeout {
             bar.finish_and_clear();
-            return Err(progress_lines(&erasure).join("; "));
+            return Err(unconfirmed(progress_lines(&erasure).join("; ")));
         }
 
         let remaining_bytes = unerased.iter().filter_map(|member| member.remaining_bytes).max().unwrap_or(0);

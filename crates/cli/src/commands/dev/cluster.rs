@@ -31,7 +31,7 @@ const VOTERS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the command checks for a leader change.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The running nodes.
+/// The running nodes. A node's number is its index in `specs` and `children`.
 struct DevCluster<'a> {
     specs: &'a [NodeSpec],
     dialer: Dialer,
@@ -69,7 +69,14 @@ pub async fn run(
     }
 
     let stopped = cluster.stop(&mut signals).await;
-    // The user may have restarted a node by hand. Such a node is still running, so its data must be kept.
+    keep_data_in_use(specs, dir);
+    ended?;
+    stopped?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The user may have restarted a node by hand. Such a node is still running, so its data must be kept.
+fn keep_data_in_use(specs: &[NodeSpec], dir: &mut DevDataDir) {
     let is_used = |spec: &&NodeSpec| {
         let locked = RealDisk::new().lock_dir(&spec.data_dir);
         locked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
@@ -83,10 +90,6 @@ pub async fn run(
         );
         drop(dir.temporary.take().map(tempfile::TempDir::keep));
     }
-
-    ended?;
-    stopped?;
-    Ok(ExitCode::SUCCESS)
 }
 
 impl DevCluster<'_> {
@@ -113,9 +116,9 @@ impl DevCluster<'_> {
                 },
                 Some(fault) = next_fault => self.inject(fault).await?,
                 () = clock::sleep(LEADER_POLL_INTERVAL) => {
-                    if let Some(now) = self.leader().await.filter(|now| *now != leader) {
-                        leader = now;
-                        eprintln!("{} is now the leader", self.specs[now].name);
+                    if let Some(current) = self.leader().await.filter(|current| *current != leader) {
+                        leader = current;
+                        eprintln!("{} is now the leader", self.specs[leader].name);
                     }
                 }
             }
@@ -140,8 +143,10 @@ impl DevCluster<'_> {
 
     /// Kills or pauses the leader, and returns when it runs again. Does nothing unless all nodes run.
     async fn inject(&mut self, mut fault: LeaderFault) -> Result<(), Failure> {
-        let leader = self.leader().await.filter(|_| !self.children.iter().any(NodeProcess::has_ended));
-        let Some(leader) = leader else { return Ok(()) };
+        let Some(leader) = self.leader().await else { return Ok(()) };
+        if self.children.iter().any(NodeProcess::has_ended) {
+            return Ok(());
+        }
         let name = &self.specs[leader].name;
 
         if fault.kind == FaultKind::PauseLeader {
@@ -210,11 +215,11 @@ impl DevCluster<'_> {
         }
 
         loop {
-            let pause = seedlog_runtime::select! {
+            let event = seedlog_runtime::select! {
                 event = self.events.recv() => event,
                 () = clock::sleep(VOTERS_POLL_INTERVAL) => None,
             };
-            if let Some(ProcessEvent::Closed(number)) = pause {
+            if let Some(ProcessEvent::Closed(number)) = event {
                 return Err(self.early_exit_failure(number));
             }
             if let Some(leader) = self.leader_if_all_vote().await {

@@ -46,8 +46,8 @@ pub async fn findings(
     let first = &given[0];
     // A node that is not ready closes Kafka connections, and has a finding of its own.
     let Some(own) = first.members.own_entry().filter(|own| own.not_ready.is_empty()) else { return Vec::new() };
-    let brokers = match fetch_metadata(&first.addr, dialer).await {
-        Ok(metadata) => metadata.map(|metadata| metadata.brokers).unwrap_or_default(),
+    let brokers = match connect_to_broker(&first.addr, dialer).await {
+        Ok(connection) => fetch_metadata(connection).await.map(|metadata| metadata.brokers).unwrap_or_default(),
         Err(why) => {
             let what = format!("{} serves gRPC, but not the Kafka protocol: {why}", first.addr);
             let advice =
@@ -147,10 +147,12 @@ async fn probe_address(address: &str, cluster_id: &str, dialer: &Dialer) -> Prob
     if !matches!(clock::timeout(RESPONSE_TIMEOUT, resolve(address)).await, Ok(Ok(_))) {
         return ProbeOutcome::Nothing("this name does not resolve on this machine".to_owned());
     }
-    match fetch_metadata(address, dialer).await.map(|metadata| metadata?.cluster_id) {
+    let metadata = match connect_to_broker(address, dialer).await {
+        Ok(connection) => fetch_metadata(connection).await,
         Err(why) => return ProbeOutcome::Nothing(format!("no broker is reachable there from this machine: {why}")),
-        Ok(Some(other)) if other != cluster_id => return ProbeOutcome::OtherCluster(other),
-        Ok(_) => {}
+    };
+    if let Some(other) = metadata.and_then(|metadata| metadata.cluster_id).filter(|id| id != cluster_id) {
+        return ProbeOutcome::OtherCluster(other);
     }
     ProbeOutcome::Node(identify(address, dialer).await.map(Box::new))
 }
@@ -162,14 +164,14 @@ async fn identify(address: &str, dialer: &Dialer) -> Option<Server> {
     members.own_entry().cloned()
 }
 
-/// Requests Kafka metadata. Returns `None` if a broker responds but provides none, as a node without a leader does.
-///
-/// # Errors
-/// If no Kafka connection can be opened.
-async fn fetch_metadata(address: &str, dialer: &Dialer) -> Result<Option<MetadataResponse>, String> {
-    let greeted = clock::timeout(RESPONSE_TIMEOUT, Connection::open(dialer, address));
-    let greeted = greeted.await.map_err(|_| format!("no response within {RESPONSE_TIMEOUT:?}"))?;
-    let mut connection = greeted.map_err(|error| error.to_string())?;
+/// The error is the reason, for the text of a finding.
+async fn connect_to_broker(address: &str, dialer: &Dialer) -> Result<Connection, String> {
+    let opened = clock::timeout(RESPONSE_TIMEOUT, Connection::open(dialer, address)).await;
+    opened.map_err(|_| format!("no response within {RESPONSE_TIMEOUT:?}"))?.map_err(|error| error.to_string())
+}
+
+/// Returns `None` if the broker provides no metadata, as a node without a leader does.
+async fn fetch_metadata(mut connection: Connection) -> Option<MetadataResponse> {
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
-    Ok(clock::timeout(RESPONSE_TIMEOUT, connection.call(&request)).await.ok().and_then(Result::ok))
+    clock::timeout(RESPONSE_TIMEOUT, connection.call(&request)).await.ok().and_then(Result::ok)
 }

@@ -50,37 +50,21 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Clus
     // Behind a load balancer, only the first connection leads to a known node.
     let is_balanced = survey::have_one_address(&report.members);
     let responding = report.members.iter().filter(|it| it.self_report.is_ok() && (!is_balanced || is_first(it, first)));
-    let diagnoses =
+    let requests =
         join_all(responding.map(|member| request_diagnosis(member, first, &dialer, is_balanced, with_details)));
     let address_checks = addresses::findings(&given, &report.members, &dialer);
-    let (diagnoses, address_findings) = join(diagnoses, address_checks).await;
-    for diagnosis in diagnoses {
-        let (found, response) = diagnosis?;
-        report.findings.extend(found);
-        report.responses.extend(response);
+    let (attempts, address_findings) = join(requests, address_checks).await;
+    for attempt in attempts {
+        let DiagnosisAttempt { failure, diagnosis } = attempt?;
+        report.findings.extend(failure);
+        report.responses.extend(diagnosis);
     }
 
-    report.findings.extend(
-        report.members.iter().filter(|it| !(is_balanced && it.listed.is_alive())).filter_map(no_response_finding),
-    );
-    // If an address fails for both gRPC and Kafka, keep only the Kafka finding.
-    let is_repeated =
-        |member: &&NodeStatus| address_findings.iter().any(|(address, _)| *address == member.listed.rpc_addr);
-    let repeated: Vec<_> = report.members.iter().filter(is_repeated).map(|member| Some(member.name_and_id())).collect();
-    report.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
-    report.findings.extend(address_findings.into_iter().map(|(_, located)| located));
-
-    for (nth, response) in report.responses.iter().enumerate() {
-        for finding in &response.diagnosis.findings {
-            if !finding.reason.starts_with("GROUP_") {
-                report.findings.push(LocatedFinding { node: Some(response.node.clone()), finding: finding.clone() });
-            } else if nth == 0 {
-                // All nodes report the same findings about groups.
-                report.findings.push(LocatedFinding { node: None, finding: finding.clone() });
-            }
-        }
-    }
-
+    // Behind a load balancer, a live node that does not respond is no finding.
+    let reachable = report.members.iter().filter(|it| !(is_balanced && it.listed.is_alive()));
+    report.findings.extend(reachable.filter_map(no_response_finding));
+    report.add_address_findings(address_findings);
+    report.add_findings_of_nodes();
     report.findings.extend(compare::findings(&report.members, &report.responses));
     if report.findings.is_empty() {
         // Behind a load balancer, only one node has been examined.
@@ -118,21 +102,51 @@ impl ClusterReport {
     fn add(&mut self, found: impl IntoIterator<Item = Finding>) {
         self.findings.extend(found.into_iter().map(|finding| LocatedFinding { node: None, finding }));
     }
+
+    /// If an address fails for both gRPC and Kafka, keeps only the Kafka finding.
+    fn add_address_findings(&mut self, address_findings: Vec<(String, LocatedFinding)>) {
+        let is_repeated =
+            |member: &&NodeStatus| address_findings.iter().any(|(address, _)| *address == member.listed.rpc_addr);
+        let repeated: Vec<_> =
+            self.members.iter().filter(is_repeated).map(|member| Some(member.name_and_id())).collect();
+        self.findings.retain(|it| it.finding.reason != addresses::UNREACHABLE || !repeated.contains(&it.node));
+        self.findings.extend(address_findings.into_iter().map(|(_, located)| located));
+    }
+
+    /// Adds what the nodes have found in their own diagnoses.
+    fn add_findings_of_nodes(&mut self) {
+        for (nth, response) in self.responses.iter().enumerate() {
+            for finding in &response.diagnosis.findings {
+                if !finding.reason.starts_with("GROUP_") {
+                    self.findings.push(LocatedFinding { node: Some(response.node.clone()), finding: finding.clone() });
+                } else if nth == 0 {
+                    // All nodes report the same findings about groups.
+                    self.findings.push(LocatedFinding { node: None, finding: finding.clone() });
+                }
+            }
+        }
+    }
+}
+
+/// What a request for a node's diagnosis has yielded. A retry that succeeds yields both.
+struct DiagnosisAttempt {
+    failure: Option<LocatedFinding>,
+    diagnosis: Option<NodeDiagnosis>,
 }
 
 /// Requests a node's diagnosis at its advertised address. If that is unreachable and the node is `first`, retries at
-/// the address that the user gave. Returns a finding about any failure, and the diagnosis if there is one.
+/// the address that the user gave.
 async fn request_diagnosis(
     member: &NodeStatus,
     first: &RespondingNode,
     dialer: &Dialer,
     is_balanced: bool,
     with_details: bool,
-) -> Result<(Option<LocatedFinding>, Option<NodeDiagnosis>), Failure> {
+) -> Result<DiagnosisAttempt, Failure> {
     let node = member.name_and_id();
     let advertised = &member.listed.rpc_addr;
     let about = |finding| Some(LocatedFinding { node: Some(node.clone()), finding });
-    let mut found = None;
+    let mut failure = None;
     let mut began = clock::now();
     let client = connect::client(advertised, dialer).map_err(Failure::new)?;
     let client = if is_balanced { &first.client } else { &client };
@@ -148,7 +162,7 @@ async fn request_diagnosis(
             first.addr
         );
         let advice = "correct advertise-host, or allow traffic to this address";
-        found = about(finding(addresses::UNREACHABLE, Certainty::Likely, what, advice));
+        failure = about(finding(addresses::UNREACHABLE, Certainty::Likely, what, advice));
         began = clock::now();
         response = first.client.diagnose(with_details).await;
     }
@@ -158,13 +172,15 @@ async fn request_diagnosis(
         Ok(diagnosis) => {
             // The node reads its clock between the request and the response.
             let clock_ahead_ms = diagnosis.clock_ms as i64 - clock::wall_ms() as i64 + took_ms / 2;
-            Ok((found, Some(NodeDiagnosis { node, diagnosis, clock_ahead_ms, clock_error_ms: took_ms / 2 + 1 })))
+            let diagnosis = NodeDiagnosis { node, diagnosis, clock_ahead_ms, clock_error_ms: took_ms / 2 + 1 };
+            Ok(DiagnosisAttempt { failure, diagnosis: Some(diagnosis) })
         }
         Err(error @ Error::Server(ApiError::PermissionDenied { .. })) => Err(Failure::call(advertised, error)),
         Err(error) => {
             let what = format!("the node returned no diagnostics: {error}");
             let advice = "check the node's log";
-            Ok((found.or_else(|| about(finding("NO_DIAGNOSIS", Certainty::Possible, what, advice))), None))
+            let failure = failure.or_else(|| about(finding("NO_DIAGNOSIS", Certainty::Possible, what, advice)));
+            Ok(DiagnosisAttempt { failure, diagnosis: None })
         }
     }
 }

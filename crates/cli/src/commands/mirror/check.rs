@@ -33,9 +33,13 @@ pub async fn run(
 
     // Only the mirror knows its conflicts with the destination's topics. Other obstacles would make it fail too.
     if report.count(Severity::Obstacle) == 0 {
-        let errors =
-            mirror.status().await.map_or_else(|error| vec![error], |it| it.failed_topics.into_values().collect());
-        errors.iter().for_each(|error| report.add(Severity::Obstacle, with_hint(error)));
+        let errors = match mirror.status().await {
+            Ok(status) => status.failed_topics.into_values().collect(),
+            Err(error) => vec![error],
+        };
+        for error in &errors {
+            report.add(Severity::Obstacle, with_hint(error));
+        }
     }
     let matching = broker_settings::compare(&settings, &mut report);
     report.findings.sort_by_key(|finding| finding.severity);

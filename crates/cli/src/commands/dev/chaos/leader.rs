@@ -1,5 +1,6 @@
 //! Faults of the leader. The supervisor of the nodes carries them out, one at a time, so that a majority always runs.
 
+use super::FaultOutcome;
 use super::kinds::FaultKind;
 use seedlog_runtime::clock::{self, Instant};
 use std::sync::Arc;
@@ -53,20 +54,23 @@ impl LeaderFaults {
     }
 
     /// Begins a fault. Returns `None` if the previous one is not long enough ago.
-    pub async fn begin_if_quiet(&self, kind: FaultKind) -> Option<Result<String, String>> {
+    pub async fn begin_if_quiet(&self, kind: FaultKind) -> Option<FaultOutcome> {
         let quiet_until = self.quiet_until.clone().try_lock_owned().ok().filter(|until| clock::now() >= **until)?;
         Some(self.order(kind, quiet_until).await)
     }
 
     /// Begins a fault as soon as the cluster has recovered from the previous one.
-    pub async fn begin(&self, kind: FaultKind) -> Result<String, String> {
+    pub async fn begin(&self, kind: FaultKind) -> FaultOutcome {
         self.order(kind, self.quiet_until.clone().lock_owned().await).await
     }
 
-    async fn order(&self, kind: FaultKind, quiet_until: OwnedMutexGuard<Instant>) -> Result<String, String> {
+    async fn order(&self, kind: FaultKind, quiet_until: OwnedMutexGuard<Instant>) -> FaultOutcome {
         let (begun, report) = oneshot::channel();
         let _ = self.sender.send(LeaderFault { kind, begun: Some(begun), quiet_until });
-        report.await.map_err(|_| "the cluster has no leader, or a node is down".to_owned())
+        match report.await {
+            Ok(what) => FaultOutcome::Injected { what },
+            Err(_) => FaultOutcome::Failed { why: "the cluster has no leader, or a node is down".to_owned() },
+        }
     }
 
     pub async fn wait_until_recovered(&self) {

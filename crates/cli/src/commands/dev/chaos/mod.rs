@@ -71,8 +71,12 @@ impl Verdict {
 /// The result of a fault.
 struct Injection {
     verdict: Verdict,
-    /// What has happened, or why the fault has had no effect.
-    outcome: Result<String, String>,
+    outcome: FaultOutcome,
+}
+
+pub enum FaultOutcome {
+    Injected { what: String },
+    Failed { why: String },
 }
 
 impl Chaos {
@@ -120,16 +124,19 @@ impl Chaos {
 
     /// Returns `None` if the fault is left out.
     async fn inject(&self, fault: &mut Fault, request: &KafkaRequest<'_>, node: SocketAddr) -> Option<Injection> {
-        let by_proxy = |verdict, what: String| Injection { verdict, outcome: Ok(what) };
-        let in_cluster = |outcome| Injection { verdict: Verdict::FORWARD, outcome };
+        let injected = |verdict, what: String| Injection { verdict, outcome: FaultOutcome::Injected { what } };
+        let in_cluster = |intervention: Result<String, String>| match intervention {
+            Ok(what) => injected(Verdict::FORWARD, what),
+            Err(why) => Injection { verdict: Verdict::FORWARD, outcome: FaultOutcome::Failed { why } },
+        };
         Some(match fault.kind {
             FaultKind::LostResponse => {
-                by_proxy(Verdict::LoseResponse, "delivered the request, and dropped its response".to_owned())
+                injected(Verdict::LoseResponse, "delivered the request, and dropped its response".to_owned())
             }
-            FaultKind::Disconnect => by_proxy(Verdict::Disconnect, "dropped the request and its connection".to_owned()),
+            FaultKind::Disconnect => injected(Verdict::Disconnect, "dropped the request and its connection".to_owned()),
             FaultKind::Delay => {
                 let delay = Duration::from_millis(fault.rng.random_range(DELAY_MS));
-                by_proxy(Verdict::Forward { delay }, format!("delayed the response by {delay:?}"))
+                injected(Verdict::Forward { delay }, format!("delayed the response by {delay:?}"))
             }
             FaultKind::RetriableError => {
                 let Refusal { error, response } = refusals::refuse(request)?;
@@ -137,11 +144,11 @@ impl Chaos {
                 let is_write = request.api == Api::Produce;
                 let verdict =
                     if is_write { Verdict::RespondAndDisconnect(response) } else { Verdict::Respond(response) };
-                by_proxy(verdict, format!("responded with {}", error.name()))
+                injected(verdict, format!("responded with {}", error.name()))
             }
             FaultKind::Rebalance if request.api == Api::Heartbeat => {
                 let response = HeartbeatResponse { error: ErrorCode::REBALANCE_IN_PROGRESS, ..Default::default() };
-                by_proxy(Verdict::Respond(request.response(&response)), "told the member to rejoin".to_owned())
+                injected(Verdict::Respond(request.response(&response)), "told the member to rejoin".to_owned())
             }
             FaultKind::Rebalance => {
                 in_cluster(interventions::visit_group(node, kinds::heartbeat_member(request)?).await)
@@ -154,18 +161,20 @@ impl Chaos {
                 in_cluster(interventions::abort_transaction(node, &commit.transactional_id).await)
             }
             FaultKind::KillLeader | FaultKind::PauseLeader => {
-                in_cluster(self.leader_faults.begin_if_quiet(fault.kind).await?)
+                Injection { verdict: Verdict::FORWARD, outcome: self.leader_faults.begin_if_quiet(fault.kind).await? }
             }
         })
     }
 
-    fn record(&self, kind: FaultKind, cause: &str, outcome: &Result<String, String>) {
+    fn record(&self, kind: FaultKind, cause: &str, outcome: &FaultOutcome) {
         match outcome {
-            Ok(what) => {
+            FaultOutcome::Injected { what } => {
                 *self.injected.lock().entry(kind).or_default() += 1;
                 print_message("INFO", format_args!("chaos: {kind} {cause}: {what}"));
             }
-            Err(why) => print_message("INFO", format_args!("chaos: {kind} {cause}: failed, because {why}")),
+            FaultOutcome::Failed { why } => {
+                print_message("INFO", format_args!("chaos: {kind} {cause}: failed, because {why}"))
+            }
         }
     }
 
@@ -181,7 +190,10 @@ impl Chaos {
             }
             let outcome = self.leader_faults.begin(kind).await;
             self.record(kind, "on request", &outcome);
-            return outcome.map(drop);
+            return match outcome {
+                FaultOutcome::Injected { .. } => Ok(()),
+                FaultOutcome::Failed { why } => Err(why),
+            };
         }
 
         let triggers = &mut self.schedule.lock().triggers;
