@@ -43,6 +43,13 @@ struct NodeResources {
     _data_dir: Arc<Mutex<DataDir>>,
 }
 
+/// Whether a stopping node tells the others by gossip that it has left the cluster.
+#[derive(PartialEq, Eq)]
+enum Departure {
+    Permanent,
+    Temporary,
+}
+
 impl Agent {
     /// Opens the data directory, starts the node and serves. The node may not know a leader yet.
     /// Until the node is ready, its ports respond with the reason.
@@ -124,7 +131,7 @@ impl Agent {
     /// If the node may still be a member. It stops in any case.
     pub async fn leave(&self) -> Result<(), ChangeError> {
         let left = self.leave_cluster().await;
-        self.stop(true).await;
+        self.stop(Departure::Permanent).await;
         left
     }
 
@@ -174,10 +181,10 @@ impl Agent {
     /// Stops the node: refuses records, transfers the leadership, accepts no more connections, finishes open requests,
     /// syncs, and releases ports and data directory. A second call returns at once. The node stays a member.
     pub async fn shutdown(&self) {
-        self.stop(false).await;
+        self.stop(Departure::Temporary).await;
     }
 
-    fn stop(&self, leaves: bool) -> BoxFuture<'_, ()> {
+    fn stop(&self, departure: Departure) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stopping.set();
             let Some(resources) = self.resources.lock().take() else { return };
@@ -190,7 +197,7 @@ impl Agent {
 
             self.node().shutdown().await;
             match &self.gossip {
-                Some(gossip) if leaves => gossip.leave().await,
+                Some(gossip) if departure == Departure::Permanent => gossip.leave().await,
                 Some(gossip) => gossip.stop().await,
                 None => {}
             }

@@ -127,6 +127,7 @@ pub async fn run(node: Node, mut member_updates: watch::Receiver<Arc<Members>>, 
         let unreachable_for = |node_id| node.monitor().unreachable_for(node_id);
         let next_poll = now + POLL_INTERVAL;
         let decision = decide(&status, &members, &unreachable_for, &failures, now, grace);
+        // A restored node must remain the only voter until one change completes the majority of the founders.
         let decision = match (decision, node.membership().promoted_learners_min()) {
             (Some(AutopilotAction::Promote { .. }), count @ 2..) => {
                 learners_to_promote_together(&status, &members, count)
@@ -294,8 +295,8 @@ fn learners_to_add(status: &Status, gossip: &Members, unreachable_for: Unreachab
         // A node that is too old stops by itself.
         let is_new_enough = FeatureLevel(node.level) >= status.level.max(FeatureLevel::PEER_MIN);
         // A node with the name of a running member also stops by itself, once it hears that member by gossip.
-        let is_running = |node_id| is_alive(status, gossip, node_id) || unreachable_for(node_id).is_none();
-        let is_taken = status.members.iter().any(|m| m.name == node.name && is_running(m.node_id));
+        let may_be_running = |node_id| is_alive(status, gossip, node_id) || unreachable_for(node_id).is_none();
+        let is_taken = status.members.iter().any(|member| member.name == node.name && may_be_running(member.node_id));
         if is_ours && node.joining && !is_member && is_new_enough && !is_taken {
             additions.push(AutopilotAction::AddLearner(node.clone()));
         }
@@ -340,6 +341,14 @@ fn learners_to_promote_together(status: &Status, gossip: &Members, count: usize)
     (node_ids.len() == count).then_some(AutopilotAction::PromoteTogether { node_ids })
 }
 
+/// Whether this node, or a voter that both gossip and Raft hear, has this name.
+fn has_running_voter_named(status: &Status, gossip: &Members, unreachable_for: UnreachableFor<'_>, name: &str) -> bool {
+    status.members.iter().filter(|member| member.voter && member.name == name).any(|voter| {
+        let is_heard = || voter.matched_index.is_some() && unreachable_for(voter.node_id).is_none();
+        voter.node_id == status.node_id || (is_alive(status, gossip, voter.node_id) && is_heard())
+    })
+}
+
 /// A member that has left, that has been dead for long enough, or a learner with the name of a running voter. A voter
 /// is removed only if a majority of the remaining voters is alive.
 fn member_to_remove(
@@ -359,10 +368,7 @@ fn member_to_remove(
         let node_id = member.node_id;
         // A learner can join with the name of a voter that is down. If that voter returns, remove the learner, which
         // would otherwise replace the voter the next time it restarts.
-        let namesake = |m: &&seedlog_raft::Member| m.voter && m.node_id != node_id && m.name == member.name;
-        let is_heard = |m: &seedlog_raft::Member| m.matched_index.is_some() && unreachable_for(m.node_id).is_none();
-        let is_running = |m: &seedlog_raft::Member| m.node_id == status.node_id || (is_alive(m.node_id) && is_heard(m));
-        if !member.voter && status.members.iter().filter(namesake).any(is_running) {
+        if !member.voter && has_running_voter_named(status, gossip, unreachable_for, &member.name) {
             return Some(AutopilotAction::Remove { node_id, why: "a running voter has its name" });
         }
 

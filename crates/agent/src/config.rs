@@ -190,12 +190,12 @@ pub enum BadConfig {
     )]
     BothBootstraps,
     #[error("bootstrap_expect is {given:?}, it must not contain duplicate names")]
-    Expect { given: Vec<String> },
+    DuplicateFounders { given: Vec<String> },
     #[error(
         "bootstrap_expect is {given:?}, without this node's name, {name:?}: set start_join_addrs, so that the node can \
          join the cluster of these nodes"
     )]
-    NotExpected { given: Vec<String>, name: String },
+    NotAFounder { given: Vec<String>, name: String },
     #[error(
         "node_name is {name:?}, for which advertise_client_addr has no address: a list must have the name, and a \
          pattern needs a name that can be part of a host name"
@@ -214,9 +214,9 @@ pub enum BadConfig {
          lost its disk, this command would bootstrap a second cluster. Use bootstrap_expect with the names of all \
          nodes that form the cluster, such as {name:?}"
     )]
-    BeginsAlone { at: SocketAddr, name: String },
+    BootstrapWithoutJoin { at: SocketAddr, name: String },
     #[error("bind_addr is {given}, which means all addresses: set advertise_host to the one that other nodes must use")]
-    NoAdvertised { given: SocketAddr },
+    NoAdvertisedHost { given: SocketAddr },
     #[error("start_join_addrs is set, but this node does not gossip")]
     NoGossip,
     #[error("http_addr is {given}, but this program was built without HTTP")]
@@ -231,12 +231,12 @@ impl BadConfig {
             BadConfig::NodeName { .. } => "node_name",
             BadConfig::Number { name, .. } | BadConfig::Limit(BadLimit { name, .. }) => name,
             BadConfig::Reserve { .. } => "reserve_bytes",
-            BadConfig::Expect { .. } | BadConfig::NotExpected { .. } => "bootstrap_expect",
+            BadConfig::DuplicateFounders { .. } | BadConfig::NotAFounder { .. } => "bootstrap_expect",
             BadConfig::NoClientAddr { .. } => "node_name",
             BadConfig::LongRack { .. } => "rack",
             BadConfig::ExternalPort { .. } | BadConfig::ExternalPortWithoutAddrs => "external_port",
-            BadConfig::BeginsAlone { .. } | BadConfig::BothBootstraps => "bootstrap",
-            BadConfig::NoAdvertised { .. } => "bind_addr",
+            BadConfig::BootstrapWithoutJoin { .. } | BadConfig::BothBootstraps => "bootstrap",
+            BadConfig::NoAdvertisedHost { .. } => "bind_addr",
             BadConfig::NoGossip => "start_join_addrs",
             BadConfig::NoHttp { .. } => "http_addr",
         }
@@ -334,10 +334,10 @@ impl Config {
 
         let distinct: BTreeSet<&String> = founders.iter().collect();
         if distinct.len() != founders.len() {
-            return Err(BadConfig::Expect { given: founders.clone() });
+            return Err(BadConfig::DuplicateFounders { given: founders.clone() });
         }
         if !founders.contains(&self.node_name) && self.join.is_empty() {
-            return Err(BadConfig::NotExpected { given: founders.clone(), name: self.node_name.clone() });
+            return Err(BadConfig::NotAFounder { given: founders.clone(), name: self.node_name.clone() });
         }
         if self.bootstrap {
             return Err(BadConfig::BothBootstraps);
@@ -361,12 +361,12 @@ impl Config {
         if let Some(addr) = self.gossip_addr {
             // A node can listen on 0.0.0.0, but no other node can reach it there.
             if addr.ip().is_unspecified() && self.gossip_advertised.is_none() {
-                return Err(BadConfig::NoAdvertised { given: addr });
+                return Err(BadConfig::NoAdvertisedHost { given: addr });
             }
             // A node without join addresses cannot find out whether its cluster is running without it.
             let is_reachable = !addr.ip().to_canonical().is_loopback();
             if is_reachable && self.bootstrap && self.join.is_empty() {
-                return Err(BadConfig::BeginsAlone { at: addr, name: self.node_name.clone() });
+                return Err(BadConfig::BootstrapWithoutJoin { at: addr, name: self.node_name.clone() });
             }
         } else if !self.join.is_empty() || !self.bootstrap_expect.is_empty() {
             return Err(BadConfig::NoGossip);

@@ -136,6 +136,11 @@ impl Method {
         GRPC_METHODS.iter().copied().chain(Api::ALL.iter().copied().map(Method::Kafka))
     }
 
+    /// The position in [`Method::all`].
+    fn index(self) -> usize {
+        Method::all().take_while(|method| *method != self).count()
+    }
+
     /// Whether the response is a long stream, whose duration says nothing about the node's latency.
     fn is_long_running_stream(self) -> bool {
         matches!(self, Method::ConsumeStream | Method::Scrub | Method::Backup)
@@ -181,7 +186,7 @@ impl CallMetrics {
                 CODE_NAMES.into_iter().zip(counters.by_code.iter().map(|count| count.load(Ordering::Relaxed)));
             MethodCounts {
                 method,
-                by_code: by_code.filter(|(code, count)| *count > 0 || *code == CODE_NAMES[0]).collect(),
+                by_code: by_code.filter(|(code, count)| *count > 0 || *code == code_name(Code::Ok)).collect(),
                 durations: counters.durations.now(),
             }
         })
@@ -208,38 +213,43 @@ impl CallError for ApiError {
 /// One call, from the arrival of its request on.
 #[must_use = "a call that is dropped counts as cancelled"]
 pub struct Call {
-    calls: Arc<CallMetrics>,
+    metrics: Arc<CallMetrics>,
     method: Method,
     began: Instant,
-    /// The code, once the call has its response.
+    /// `Cancelled` until the call has its response.
     code: Code,
     /// Why the call failed. The error's text may quote the request, so a trace does not get it.
     reason: Cow<'static, str>,
     /// `None` if the node does not trace.
     trace: Option<Arc<trace::Call>>,
     is_waiting: bool,
-    /// The caller and the trace id, if the request log is on.
-    log_fields: Option<Box<(Caller, Option<u128>)>>,
+    /// `None` if the request log is off.
+    log_fields: Option<Box<LogFields>>,
+}
+
+struct LogFields {
+    caller: Caller,
+    trace_id: Option<u128>,
 }
 
 impl Call {
     /// Starts timing a call. `header` looks up a request header by name, and is used for the W3C Trace Context.
     pub fn begin<'a>(
-        calls: Arc<CallMetrics>,
+        metrics: Arc<CallMetrics>,
         caller: &Caller,
         method: Method,
         header: impl Fn(&'static str) -> Option<&'a str>,
     ) -> Call {
         let began = clock::now();
         let is_logged = tracing::enabled!(target: REQUEST_LOG_TARGET, tracing::Level::DEBUG);
-        let parent = header(TRACEPARENT).filter(|_| calls.tracer.is_on() || is_logged);
+        let parent = header(TRACEPARENT).filter(|_| metrics.tracer.is_on() || is_logged);
         let parent = parent.and_then(|parent| Context::parse(parent, header(TRACESTATE).unwrap_or_default()));
         let given_id = parent.as_ref().map(|parent| parent.trace_id);
-        let trace = calls.tracer.begin(parent, began).map(Arc::new);
+        let trace = metrics.tracer.begin(parent, began).map(Arc::new);
         let trace_id = trace.as_ref().map(|call| call.context.trace_id).or(given_id);
-        let log_fields = is_logged.then(|| Box::new((caller.clone(), trace_id)));
+        let log_fields = is_logged.then(|| Box::new(LogFields { caller: caller.clone(), trace_id }));
         let mut call = Call {
-            calls,
+            metrics,
             method,
             began,
             code: Code::Cancelled,
@@ -280,7 +290,7 @@ impl Call {
             Some(error) => {
                 let (code, reason) = error.code_and_reason();
                 self.reason = reason.clone();
-                *self.calls.failures_by_reason.lock().entry(reason).or_default() += 1;
+                *self.metrics.failures_by_reason.lock().entry(reason).or_default() += 1;
                 code
             }
         };
@@ -289,16 +299,16 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let CallMetrics { methods, tracer, .. } = &*self.calls;
+        let CallMetrics { methods, tracer, .. } = &*self.metrics;
         let ended = clock::now();
         let kept = self.trace.as_ref().and_then(|call| tracer.end(call, ended));
-        let counters = &methods[Method::all().take_while(|method| *method != self.method).count()];
+        let counters = &methods[self.method.index()];
         counters.by_code[self.code as usize].fetch_add(1, Ordering::Relaxed);
         if !self.is_waiting {
             let trace_id = kept.as_ref().map(|kept| kept.call.context.trace_id);
             counters.durations.record_traced_duration(ended - self.began, trace_id);
         }
-        if let Some((caller, trace_id)) = self.log_fields.as_deref() {
+        if let Some(LogFields { caller, trace_id }) = self.log_fields.as_deref() {
             tracing::debug!(
                 target: REQUEST_LOG_TARGET,
                 method = self.method.name(),

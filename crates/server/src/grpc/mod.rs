@@ -13,7 +13,7 @@ mod quota_gate;
 mod reflection;
 
 use crate::access::{acls, users};
-use crate::call::{self, Call, Method};
+use crate::call::{Call, CallStream, Method};
 use crate::diagnostics::Diagnostics;
 use crate::diagnostics::backup_reports::report_backup;
 use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX, group_request_bytes_max};
@@ -90,24 +90,16 @@ impl GrpcHandler {
         (service.in_call(&call), call)
     }
 
-    /// Handles a call with one request and one response. `waits` says whether it is a long poll.
-    async fn unary<Q: Message + Default, A>(
+    /// Handles a call with one request and one response.
+    async fn unary<Q: Message + Default, A: Message + Default>(
         &self,
         method: Method,
-        waits: bool,
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
-    ) -> (Service, Result<A, ApiError>) {
-        let (service, mut call) = self.begin(method, &request);
-        if waits {
-            call.mark_as_waiting();
-        }
-        let response = match decode_request(request) {
-            Ok(request) => run(&service, request).instrument(call.log_span()).await,
-            Err(malformed) => Err(malformed),
-        };
-        call.end(response.as_ref().err());
-        (service, response)
+    ) -> Reply<A> {
+        let (service, call) = self.begin(method, &request);
+        let response = run_call(&service, call, request, run).await?;
+        Ok(Response::new(wire(response)?))
     }
 
     /// As [`GrpcHandler::unary`], with a hint for clients that look for the leader.
@@ -117,7 +109,8 @@ impl GrpcHandler {
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
     ) -> Reply<A> {
-        let (service, response) = self.unary(method, false, request, run).await;
+        let (service, call) = self.begin(method, &request);
+        let response = run_call(&service, call, request, run).await;
         leader_hint::reply_with_hint(&service, response)
     }
 
@@ -139,15 +132,31 @@ impl GrpcHandler {
             Err(malformed) => Err(malformed),
         };
         match responses {
-            Ok(responses) => Ok(Response::new(
-                wire_stream(call::CallStream::new(responses, Some(call)).map_err(Status::from)).boxed(),
-            )),
+            Ok(responses) => {
+                let responses = CallStream::new(responses, Some(call)).map_err(Status::from);
+                Ok(Response::new(wire_stream(responses).boxed()))
+            }
             Err(refused) => {
                 call.end(Some(&refused));
                 Err(refused.into())
             }
         }
     }
+}
+
+/// Decodes the request, runs its handler, and ends the call with the outcome.
+async fn run_call<Q: Message + Default, A>(
+    service: &Service,
+    call: Call,
+    request: Request<Q>,
+    run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
+) -> Result<A, ApiError> {
+    let response = match decode_request(request) {
+        Ok(request) => run(service, request).instrument(call.log_span()).await,
+        Err(malformed) => Err(malformed),
+    };
+    call.end(response.as_ref().err());
+    response
 }
 
 type Reply<M> = Result<Response<M>, Status>;
@@ -167,16 +176,18 @@ impl Log for GrpcHandler {
     }
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Reply<ConsumeResponse> {
-        let waits = request.get_ref().wait_ms > 0;
+        let (service, mut call) = self.begin(Method::Consume, &request);
+        if request.get_ref().wait_ms > 0 {
+            call.mark_as_waiting();
+        }
         let handler = async |service: &Service, request| native::consume::consume(service, &self.native, request).await;
-        let (_, response) = self.unary(Method::Consume, waits, request, handler).await;
-        Ok(Response::new(wire(response?)?))
+        let response = run_call(&service, call, request, handler).await?;
+        Ok(Response::new(wire(response)?))
     }
 
     async fn search(&self, request: Request<SearchRequest>) -> Reply<SearchResponse> {
         let handler = async |service: &Service, request| native::search::search(service, &self.native, request).await;
-        let (_, response) = self.unary(Method::Search, false, request, handler).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::Search, request, handler).await
     }
 
     async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<ResponseStream<ConsumeResponse>> {
@@ -209,7 +220,8 @@ impl Log for GrpcHandler {
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Reply<GetServersResponse> {
         let handler = async |service: &Service, _| native::servers::get_servers(service, &self.diagnostics).await;
-        let (service, response) = self.unary(Method::GetServers, false, request, handler).await;
+        let (service, call) = self.begin(Method::GetServers, &request);
+        let response = run_call(&service, call, request, handler).await;
         let Err(ApiError::PermissionDenied { what }) = response else { return Ok(Response::new(wire(response?)?)) };
         // The client of *Distributed Services with Go* waits forever if its resolver gets an error here. Give it this
         // node's address instead, so that it makes its actual call and sees the refusal there.
@@ -348,22 +360,19 @@ impl Admin for GrpcHandler {
 
     async fn report_backup(&self, request: Request<ReportBackupRequest>) -> Reply<ReportBackupResponse> {
         let report = async |service: &Service, request| report_backup(service, &self.diagnostics, request);
-        let (_, response) = self.unary(Method::ReportBackup, false, request, report).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::ReportBackup, request, report).await
     }
 
     async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
         let set =
             async |service: &Service, request| native::diagnose::set_log_levels(service, &self.diagnostics, request);
-        let (_, response) = self.unary(Method::SetLogLevels, false, request, set).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::SetLogLevels, request, set).await
     }
 
     async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Reply<DiagnoseResponse> {
         let handler =
             async |service: &Service, request| native::diagnose::diagnose(service, &self.diagnostics, request).await;
-        let (_, response) = self.unary(Method::Diagnose, false, request, handler).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::Diagnose, request, handler).await
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Reply<Self::ScrubStream> {

@@ -110,7 +110,7 @@ async fn serve_connection(
 
     let handler = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         transport.record_call_start();
-        let call = caller.account.charge(call_bytes(&request));
+        let charge = caller.account.charge(call_bytes(&request));
         request.extensions_mut().insert(Caller { received_at: Some(clock::now()), ..caller.clone() });
         let request = request.map(|body| memory::RequestBody::new(tonic::body::Body::new(body), transport.clone()));
         let request = if caller.account.is_closed() { None } else { Some(request) };
@@ -122,10 +122,10 @@ async fn serve_connection(
             let closing = "the node is closing this connection";
             let request = request.ok_or(closing)?.map(Body::new);
             let handler = routes::handle(stage, &hosts, request);
-            let mut response = call.account().while_open(handler).await.ok_or(closing)?;
+            let mut response = charge.account().while_open(handler).await.ok_or(closing)?;
             drop(in_flight);
-            memory::charge_headers(response.headers_mut(), call.account());
-            Ok::<_, &str>(response.map(|body| ResponseBody::new(body, call, false)))
+            memory::charge_headers(response.headers_mut(), charge.account());
+            Ok::<_, &str>(response.map(|body| ResponseBody::new(body, charge, false)))
         }
     });
 
@@ -136,21 +136,20 @@ async fn serve_connection(
         ready!(connection.account().poll_memory_available(context));
         served.as_mut().poll(context)
     });
-    let ended = seedlog_runtime::select! {
+    seedlog_runtime::select! {
         () = connection.account().closed() => return,
-        ended = throttled => Some(ended),
-        () = stopping.wait() => None,
-        () = requests.first_request_timeout() => return connection.count_as_silent(),
-    };
-    if let Some(ended) = ended {
-        if let Err(error) = ended {
-            // The code with which HTTP/2 closes the connection of a client that floods it.
-            if format!("{error:?}").contains("ENHANCE_YOUR_CALM") {
-                connection.count_as_flooding();
+        ended = throttled => {
+            if let Err(error) = ended {
+                // The code with which HTTP/2 closes the connection of a client that floods it.
+                if format!("{error:?}").contains("ENHANCE_YOUR_CALM") {
+                    connection.count_as_flooding();
+                }
+                tracing::debug!(error, "an HTTP connection failed");
             }
-            tracing::debug!(error, "an HTTP connection failed");
+            return;
         }
-        return;
+        () = stopping.wait() => {}
+        () = requests.first_request_timeout() => return connection.count_as_silent(),
     }
 
     served.as_mut().graceful_shutdown();

@@ -237,12 +237,12 @@ pub async fn consume(
     let wants_decoding = query.flag("decode")?;
     let request = ConsumeRequest { topic, ..consume_request(query)? };
     let consumer = PartitionConsumer::open(service, native, &request).await?;
-    let waited = request.wait_ms > 0;
+    let may_wait = request.wait_ms > 0;
     let topic_id = consumer.reader.topic_id;
 
     let ConsumeResponse { mut records, mut next_offset, .. } = match consumer.consume(request).await {
         // A long poll that times out at the end of the partition is not an error: the client just polls again.
-        Err(ApiError::OffsetOutOfRange { asked, next, .. }) if waited && asked == next => {
+        Err(ApiError::OffsetOutOfRange { asked, next, .. }) if may_wait && asked == next => {
             return Ok(response::json(&ConsumeOut { records: Vec::new(), next_offset: next, topic_id }));
         }
         consumed => consumed?,
@@ -306,18 +306,18 @@ pub(super) fn produce_request(body: &[u8]) -> Result<ProduceRequest, HttpError> 
     })
 }
 
-/// The bytes of a field that is given as base64 or as text.
+/// The bytes of the field `name`, which is `key` or `value`, and is given as base64 or as text.
 pub(super) fn decode_field(
     base64: Option<String>,
     text: Option<String>,
     path: &impl Fn() -> String,
-    what: &'static str,
+    name: &'static str,
 ) -> Result<Option<Bytes>, BadBody> {
     match (base64, text) {
-        (Some(base64), None) => decode_base64(&base64, || format!("{}.{what}", path())).map(Some),
+        (Some(base64), None) => decode_base64(&base64, || format!("{}.{name}", path())).map(Some),
         (None, text) => Ok(text.map(Bytes::from)),
         (Some(_), Some(_)) => {
-            let what = if what == "key" {
+            let what = if name == "key" {
                 "has key and key_text: set one of them"
             } else {
                 "has value and value_text: set one of them"

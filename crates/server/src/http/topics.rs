@@ -123,11 +123,8 @@ pub async fn create(service: &Service, topic: String, body: &[u8]) -> Result<Res
 pub async fn describe(service: &Service, topic: String, query: &Query) -> Result<Response, HttpError> {
     let topic_id = query.topic_id()?;
     let producer_id = query.number("producer_id", producers::ID_RANGE)?.unwrap_or(0);
-    let found = native::topics::describe_topic(
-        service,
-        DescribeTopicRequest { topic, topic_id, producer_id, ..Default::default() },
-    )
-    .await?;
+    let request = DescribeTopicRequest { topic, topic_id, producer_id, ..Default::default() };
+    let found = native::topics::describe_topic(service, request).await?;
 
     let positions =
         found.producer.iter().map(|it| ProducerPositionOut { epoch: it.epoch, next_sequence: it.next_sequence });

@@ -77,10 +77,10 @@ pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> Delete
     let by_filter = deleted.await.unwrap_or_else(|error| vec![Err(error.into()); request.filters.len()]);
     handler.charge_memory(by_filter.iter().flatten().flatten().count() * ELEMENT_BYTES).await;
 
-    let deleted = |binding| DeletedAcl { result: AclResult::default(), binding };
+    let to_deleted = |binding| DeletedAcl { result: AclResult::default(), binding };
     let results = by_filter.into_iter().map(|found| DeletedAcls {
         result: acl_result(handler, found.as_ref().err()),
-        acls: found.into_iter().flatten().map(deleted).collect(),
+        acls: found.into_iter().flatten().map(to_deleted).collect(),
     });
     DeleteAclsResponse { throttle_time_ms: 0, results: results.collect() }
 }

@@ -75,9 +75,9 @@ pub async fn check_offsets(
 ) -> CheckedOffsets {
     let mut offsets = BTreeMap::new();
     let mut results = Vec::new();
-    for ByTopic { name, partitions: given } in topics {
+    for ByTopic { name, partitions: commits } in topics {
         let mut partitions = Vec::new();
-        for given in given {
+        for given in commits {
             let target = match refusal {
                 // This node may still know a deleted topic of this name. The log then refuses the commit.
                 None => handler.partition(Permission::READ, &name, given.partition).await,
@@ -141,7 +141,7 @@ pub async fn fetch(handler: &mut Handler, request: OffsetFetchRequest) -> Offset
     if handler.version < GROUP_LIST_FROM_VERSION {
         response.group = fetch_group(handler, request.group, request.require_stable).await;
     }
-    // Otherwise a small request could ask for all offsets of a large group thousands of times.
+    // Each group is listed in full only once, or a small request could ask for all its offsets thousands of times.
     let mut fully_listed = BTreeSet::new();
     for query in request.groups {
         if query.topics.is_some() || fully_listed.insert(query.name.clone()) {
@@ -163,9 +163,8 @@ async fn fetch_group(handler: &mut Handler, query: GroupOffsetsQuery, must_be_st
         None if error == ErrorCode::NONE => {
             let all = all_partitions(handler, &group);
             // The request did not list these topics, so their memory has not been charged yet.
-            handler
-                .charge_memory(all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum())
-                .await;
+            let bytes = all.iter().map(|it| 2 * it.name.len() + ELEMENT_BYTES + 4 * it.partitions.len()).sum();
+            handler.charge_memory(bytes).await;
             all
         }
         _ if error == ErrorCode::GROUP_AUTHORIZATION_FAILED && handler.version >= GROUP_ERROR_FROM_VERSION => {

@@ -8,7 +8,7 @@ use super::fetch::{self, FetchState, FetchingClient};
 use super::frame::{Frame, protocol_error};
 use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
-use super::produce::{self, ProducePipeline};
+use super::produce::ProducePipeline;
 use super::responses::{Response, ResponseQueue};
 use super::sasl::SaslState;
 use super::throttle::Throttle;
@@ -185,10 +185,12 @@ impl Connection {
             if service.needs_login() || matches!(sasl, SaslState::InProgress { .. }) {
                 return Err(protocol_error(format!("the client sent {api:?} before it logged in; it must use SASL")));
             }
+            // After its first regular request, a client can no longer log in.
             *sasl = SaslState::IdentityFinal;
             service.guarded_broker().admit_kafka_connection(service.caller()).map_err(io::Error::other)?;
         }
         frame.finish_header(api.version(version)).await?;
+        // Clients send these to the coordinator, which is the leader.
         if matches!(api, Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::OffsetCommit | Api::EndTxn) {
             leader_change.record_leader_request(service);
         }
@@ -239,7 +241,7 @@ impl Connection {
                 respond!(|handler, request| Box::pin(metadata::describe_cluster(handler, request, software)).await?)
             }
             Api::DescribeQuorum => respond!(quorum::describe),
-            Api::InitProducerId => respond!(produce::init_producer_id, turns),
+            Api::InitProducerId => respond!(transactions::init_producer_id, turns),
             Api::AddPartitionsToTxn => respond!(transactions::add_partitions, turns),
             Api::AddOffsetsToTxn => respond!(|handler, request| {
                 *awaited_offsets = software.is_librdkafka().then(|| AwaitedOffsets::of(&request));

@@ -46,7 +46,7 @@ struct NamedTopic {
 /// # Errors
 /// If this node cannot catch up. Metadata has no field for such an error, and a client would treat a topic that is
 /// missing from stale metadata as deleted. The connection is closed instead, and the client asks another node.
-async fn confirm(handler: &Handler) -> io::Result<bool> {
+async fn confirm_and_authorize(handler: &Handler) -> io::Result<bool> {
     match handler.confirm().await {
         Err(error) if error.code.is_retriable() => Err(io::Error::other(error.cause)),
         confirmed => Ok(confirmed.is_ok()),
@@ -56,14 +56,14 @@ async fn confirm(handler: &Handler) -> io::Result<bool> {
 /// Handles Metadata, and creates missing topics if both the request and the node's settings allow it.
 ///
 /// # Errors
-/// As [`confirm`].
+/// As [`confirm_and_authorize`].
 pub async fn metadata(
     handler: &mut Handler,
     request: MetadataRequest,
     software: &ClientSoftware,
 ) -> io::Result<MetadataResponse> {
     let service = &handler.service.clone();
-    let is_authorized = confirm(handler).await?;
+    let is_authorized = confirm_and_authorize(handler).await?;
     // In version 0, an empty list asks for all topics.
     let named = request.topics.filter(|topics| handler.version > 0 || !topics.is_empty());
     let creates = named.is_some() && request.allow_auto_topic_creation && service.auto_create().is_enabled;
@@ -74,8 +74,8 @@ pub async fn metadata(
     };
 
     let mut results = Vec::new();
-    for asked in distinct(&asked, |topic| name_or_id(handler, topic)) {
-        let wanted = name_or_id(handler, asked);
+    for topic in distinct(&asked, |topic| name_or_id(handler, topic)) {
+        let wanted = name_or_id(handler, topic);
         let found = match wanted {
             TopicNameOrId::Name(name) => find_by_name(handler, name, &mut creation).await,
             TopicNameOrId::Id(id) => find_by_id(handler, id).await.map_err(KafkaError::for_topic_id),
@@ -85,7 +85,7 @@ pub async fn metadata(
 
     let brokers = Brokers::for_caller(service, is_authorized);
     let mut response = MetadataResponse {
-        brokers: listed_for(service, software, &brokers),
+        brokers: brokers_for_client(service, software, &brokers),
         cluster_id: is_authorized.then(|| format_cluster_id(service.cluster_id())),
         controller_id: brokers.leader_id,
         ..MetadataResponse::default()
@@ -105,7 +105,7 @@ pub async fn metadata(
 }
 
 /// The brokers that the caller's library can cope with.
-fn listed_for(service: &Service, software: &ClientSoftware, brokers: &Brokers) -> Vec<Broker> {
+fn brokers_for_client(service: &Service, software: &ClientSoftware, brokers: &Brokers) -> Vec<Broker> {
     // Sarama can send its name after its first request, or never. These are its default client id and Terraform's.
     let is_sarama = matches!(service.caller().client_id.as_deref(), Some("sarama" | "terraform-provider-kafka"));
     let gets_all = single_address(service).is_none() || software.identifies_brokers_by_id() || is_sarama;
@@ -142,30 +142,40 @@ async fn find_by_id(handler: &Handler, id: Uuid) -> Result<NamedTopic, KafkaErro
 
 async fn find_by_name(handler: &Handler, name: &str, creation: &mut AutoCreation) -> Result<NamedTopic, KafkaError> {
     let opened = handler.open(Permission::DESCRIBE, name).await?;
-    let mut found = handler.confirmed_topic(&opened).await;
-    if let Err(missing) = &found
-        && !matches!(creation, AutoCreation::Off)
-        && !is_reserved(name)
-    {
-        let opened = match handler.open(Permission::CREATE_ON_FIRST_USE, name).await {
-            Ok(opened) => opened,
-            // A producer learns of the refusal, whereas a consumer waits until someone else creates the topic.
-            Err(refused) if handler.service.may(Permission::WRITE, name) => return Err(refused),
-            Err(_) => return Err(missing.clone()),
-        };
-        if let AutoCreation::Failed(error) = creation {
-            return Err(error.clone());
+    let topic = match handler.confirmed_topic(&opened).await {
+        Err(missing) if !matches!(creation, AutoCreation::Off) && !is_reserved(name) => {
+            auto_create(handler, name, missing, creation).await?
         }
-        let created = opened.confirmed_or_created(handler.kafka.default_partitions, None).await;
-        found = created.map_err(|error| KafkaError::from(error).with_retry_code(ErrorCode::LEADER_NOT_AVAILABLE));
-        if let Err(error) = &found {
-            *creation = AutoCreation::Failed(error.clone());
-        }
-    }
-    Ok(NamedTopic { name: name.to_owned(), topic: found? })
+        found => found?,
+    };
+    Ok(NamedTopic { name: name.to_owned(), topic })
 }
 
-fn describe_topic(handler: &Handler, found: NamedTopic, brokers: &Brokers, has_operations: bool) -> TopicMetadata {
+/// Creates a topic whose lookup has failed with `missing`.
+async fn auto_create(
+    handler: &Handler,
+    name: &str,
+    missing: KafkaError,
+    creation: &mut AutoCreation,
+) -> Result<Topic, KafkaError> {
+    let opened = match handler.open(Permission::CREATE_ON_FIRST_USE, name).await {
+        Ok(opened) => opened,
+        // A producer learns of the refusal, whereas a consumer waits until someone else creates the topic.
+        Err(refused) if handler.service.may(Permission::WRITE, name) => return Err(refused),
+        Err(_) => return Err(missing),
+    };
+    if let AutoCreation::Failed(error) = creation {
+        return Err(error.clone());
+    }
+    let created = opened.confirmed_or_created(handler.kafka.default_partitions, None).await;
+    created.map_err(|error| {
+        let error = KafkaError::from(error).with_retry_code(ErrorCode::LEADER_NOT_AVAILABLE);
+        *creation = AutoCreation::Failed(error.clone());
+        error
+    })
+}
+
+fn describe_topic(handler: &Handler, found: NamedTopic, brokers: &Brokers, includes_operations: bool) -> TopicMetadata {
     let factor = declared_factor(&found.topic);
     let describe_partition = |number: u32| {
         let replicas = brokers.replicas(factor, number);
@@ -179,7 +189,7 @@ fn describe_topic(handler: &Handler, found: NamedTopic, brokers: &Brokers, has_o
         partitions: (0..found.topic.partitions()).map(describe_partition).collect(),
         ..TopicMetadata::default()
     };
-    if has_operations {
+    if includes_operations {
         described.authorized_operations = operations::of_topic(&handler.service, &found.name);
     }
     TopicMetadata { name: Some(found.name), ..described }
@@ -195,7 +205,7 @@ fn failed_topic(wanted: TopicNameOrId<'_>, error: ErrorCode) -> TopicMetadata {
 /// Handles DescribeCluster.
 ///
 /// # Errors
-/// As [`confirm`].
+/// As [`confirm_and_authorize`].
 pub async fn describe_cluster(
     handler: &Handler,
     request: DescribeClusterRequest,
@@ -212,12 +222,12 @@ pub async fn describe_cluster(
     }
 
     let service = &handler.service;
-    let is_authorized = confirm(handler).await?;
+    let is_authorized = confirm_and_authorize(handler).await?;
     let brokers = Brokers::for_caller(service, is_authorized);
     let described = |Broker { id, host, port, rack }| DescribedBroker { id, host, port, rack, is_fenced: false };
     let mut response = DescribeClusterResponse {
         controller_id: brokers.leader_id,
-        brokers: listed_for(service, software, &brokers).into_iter().map(described).collect(),
+        brokers: brokers_for_client(service, software, &brokers).into_iter().map(described).collect(),
         ..DescribeClusterResponse::default()
     };
     if is_authorized {

@@ -27,6 +27,7 @@ use std::ops::Range;
 
 const MAX_TIMESTAMP_FROM_VERSION: i16 = 7;
 const EARLIEST_LOCAL_FROM_VERSION: i16 = 8;
+const NO_TIMESTAMP: i64 = -1;
 
 pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let asked =
@@ -71,15 +72,17 @@ async fn find_offset(
     let reader = reader.clone().with_isolation(Isolation::Uncommitted);
 
     match query.timestamp {
-        EARLIEST => Ok(listed_offset(offsets.start, -1)),
-        EARLIEST_LOCAL if handler.version >= EARLIEST_LOCAL_FROM_VERSION => Ok(listed_offset(offsets.start, -1)),
-        LATEST => Ok(listed_offset(offsets.end, -1)),
+        EARLIEST => Ok(listed_offset(offsets.start, NO_TIMESTAMP)),
+        EARLIEST_LOCAL if handler.version >= EARLIEST_LOCAL_FROM_VERSION => {
+            Ok(listed_offset(offsets.start, NO_TIMESTAMP))
+        }
+        LATEST => Ok(listed_offset(offsets.end, NO_TIMESTAMP)),
         MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {
             Ok(Some(search_newest(&reader).await?).filter(is_readable).unwrap_or_default())
         }
         time_ms @ 0.. => match search_by_timestamp(&reader, reader.offsets()?, time_ms).await?.filter(is_readable) {
             // Version 0 asks where to begin reading.
-            None if handler.version == 0 => Ok(listed_offset(offsets.end, -1)),
+            None if handler.version == 0 => Ok(listed_offset(offsets.end, NO_TIMESTAMP)),
             found => Ok(found.unwrap_or_default()),
         },
         other => {
@@ -111,9 +114,10 @@ fn rank(found: &ListedOffset) -> impl Ord + use<> {
 async fn search_newest(reader: &Reader) -> Result<ListedOffset, ApiError> {
     let mut newest = ListedOffset::default();
     for TimestampRange { offsets, shows_append_time } in reader.timestamp_ranges(reader.offsets()?).await? {
-        let found = match shows_append_time {
-            true => newest_by_append_time(reader, offsets).await?,
-            false => newest_by_create_time(reader, offsets).await?,
+        let found = if shows_append_time {
+            newest_by_append_time(reader, offsets).await?
+        } else {
+            newest_by_create_time(reader, offsets).await?
         };
         newest = std::cmp::max_by_key(newest, found, rank);
     }
@@ -141,9 +145,8 @@ async fn newest_by_create_time(reader: &Reader, offsets: Range<u64>) -> Result<L
         if rank(&listed_offset(stretch.start, timestamp_ms_max.cast_signed())) < rank(&newest) {
             break;
         }
-        let found =
-            newest_in_stretch(BatchScan::new(reader, stretch.start.max(offsets.start)..stretch.end.min(offsets.end)))
-                .await?;
+        let overlap = stretch.start.max(offsets.start)..stretch.end.min(offsets.end);
+        let found = newest_in_stretch(BatchScan::new(reader, overlap)).await?;
         newest = std::cmp::max_by_key(newest, found, rank);
     }
     Ok(newest)

@@ -1,4 +1,4 @@
-//! Produce and InitProducerId. The batch for each partition becomes one Raft entry, which succeeds or fails separately.
+//! Produce. The batch for each partition becomes one Raft entry, which succeeds or fails separately.
 //!
 //! [`ProducePipeline::produce`] reads, checks and proposes the batches of a request. The connection then reads its next
 //! request, while [`ProducePipeline::respond`] waits for the outcomes.
@@ -15,8 +15,6 @@ use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
 use super::responses::{Response, ResponseQueue};
 use super::throttle::Throttle;
-use super::transactions;
-use super::turns::ConnectionTurns;
 use crate::batches::decode::inspect_batch;
 use crate::batches::valid_batch::ValidBatch;
 use crate::service::Service;
@@ -27,10 +25,7 @@ use futures_util::FutureExt as _;
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::Partition;
-use seedlog_kafka::messages::{
-    ByTopic, InitProducerIdRequest, InitProducerIdResponse, ProduceOptions, ProduceResponse, ProducedPartition,
-    RecordError,
-};
+use seedlog_kafka::messages::{ByTopic, ProduceOptions, ProduceResponse, ProducedPartition, RecordError};
 use seedlog_kafka::{Api, ErrorCode};
 use seedlog_records::{Batch, HEADER_BYTES, ProducerSequence};
 use seedlog_runtime::Task;
@@ -39,7 +34,6 @@ use seedlog_state::entry::{Append, Conditions};
 use seedlog_state::quotas::QuotaKind;
 use seedlog_state::refusal::BadTransaction;
 use seedlog_state::topics::Isolation;
-use seedlog_state::transactions::ProducerEpoch;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -245,9 +239,9 @@ impl ProducePipeline {
         let mut has_failed = false;
         for topic in topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
-            for part in topic.partitions {
-                let partition = part.number;
-                match part.finish(&handler).await {
+            for write in topic.partitions {
+                let partition = write.number;
+                match write.finish(&handler).await {
                     Ok(produced) => partitions.push(ProducedPartition { partition, ..produced }),
                     Err(error) => {
                         has_failed = true;
@@ -345,8 +339,8 @@ async fn admit_batch(handler: &Handler, topic: &str, number: i32, length: usize)
 async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> Result<Batch, KafkaError> {
     let service = &handler.service;
     let batch = Batch::parse(bytes)?;
-    let examined = inspect_batch(service, batch, ValidBatch::new::<KafkaError>).await;
-    let valid = examined.map_err(|error| error.replace_code(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
+    let checked = inspect_batch(service, batch, ValidBatch::new::<KafkaError>).await;
+    let valid = checked.map_err(|error| error.replace_code(ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_RECORD))?;
 
     // The topic's limits may have just been raised, so the leader confirms them before a refusal.
     if valid.check_for(Some(partition), service).is_err() {
@@ -362,10 +356,10 @@ async fn check_batch(handler: &Handler, partition: &Partition, bytes: Bytes) -> 
 /// Checks that the caller may use the request's transactional id, and that the batch's producer id belongs to it.
 async fn check_transactional_id(
     handler: &Handler,
-    named: Option<&str>,
+    transactional_id: Option<&str>,
     producer: Option<ProducerSequence>,
 ) -> Result<(), KafkaError> {
-    let Some(name) = named.filter(|name| !name.is_empty()) else {
+    let Some(name) = transactional_id.filter(|name| !name.is_empty()) else {
         let what = "the batch is transactional, but the request has no transactional id";
         return Err(KafkaError::new(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, what));
     };
@@ -437,34 +431,4 @@ fn write_error(cause: ApiError, batch: BatchSummary) -> KafkaError {
         }
     }
     cause.into()
-}
-
-pub async fn init_producer_id(
-    handler: &Handler,
-    request: InitProducerIdRequest,
-    turns: &mut ConnectionTurns,
-) -> InitProducerIdResponse {
-    let registered = match request.transactional_id.as_deref() {
-        _ if (request.producer_id == -1) != (request.producer_epoch == -1) => {
-            Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the request has only one of producer id and epoch"))
-        }
-        Some(name) => transactions::init(handler, name, &request, turns).await,
-        // As in Kafka, a producer without a transactional id always gets a new id.
-        None => register_producer(handler).await,
-    };
-    match registered {
-        Ok(ProducerEpoch { id, epoch }) => InitProducerIdResponse {
-            producer_id: id.cast_signed(),
-            producer_epoch: epoch.cast_signed(),
-            ..Default::default()
-        },
-        Err(error) => InitProducerIdResponse { error: handler.report_code(error), ..Default::default() },
-    }
-}
-
-async fn register_producer(handler: &Handler) -> Result<ProducerEpoch, KafkaError> {
-    match handler.service.open_producer().await {
-        Ok(id) => Ok(ProducerEpoch { id, epoch: 0 }),
-        Err(error) => Err(KafkaError::from(error).with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE).for_cluster()),
-    }
 }

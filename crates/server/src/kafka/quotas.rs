@@ -118,8 +118,8 @@ pub async fn alter(handler: &Handler, request: AlterClientQuotasRequest) -> Alte
         }
     }
 
-    let is_committed = denial.is_none() && !request.validate_only;
-    let commit_failure = if is_committed { change_quotas(&handler.service, changes).await.err() } else { None };
+    let should_commit = denial.is_none() && !request.validate_only;
+    let commit_failure = if should_commit { change_quotas(&handler.service, changes).await.err() } else { None };
     let to_kafka = |error: &ApiError| KafkaError::from(error.clone()).for_cluster().for_controller_api();
     let entries = request.entries.into_iter().zip(failures).map(|(alteration, failure)| {
         let failure = denial.as_ref().map(to_kafka).or(failure).or(commit_failure.as_ref().map(to_kafka));

@@ -65,7 +65,7 @@ struct SentRedirect {
 
 /// What a fetch asks of one partition.
 #[derive(Clone, Copy)]
-pub struct PartitionRead {
+pub struct RequestedRead {
     pub id: PartitionId,
     pub number: u32,
     pub declared_factor: Option<u16>,
@@ -86,7 +86,7 @@ pub enum ReadRoute {
         is_far_behind: bool,
     },
     /// To the leader, because this node has fallen behind.
-    Away,
+    AllToLeader,
 }
 
 pub struct Followers {
@@ -121,7 +121,7 @@ impl ReadRoute {
             return ReadRoute::Stay;
         }
         if monitor.has_fallen_behind() {
-            return ReadRoute::Away;
+            return ReadRoute::AllToLeader;
         }
         if monitor.rack() == Some(rack) {
             return ReadRoute::Stay;
@@ -151,7 +151,7 @@ impl Followers {
     /// Picks round-robin. A client sends one fetch at a time to each broker, so it can then process one response while
     /// another follower reads the next. The Java client ignores a broker that is not an online replica of the
     /// partition.
-    fn pick(&self, kafka: &KafkaState, read: PartitionRead) -> Option<i32> {
+    fn pick(&self, kafka: &KafkaState, read: RequestedRead) -> Option<i32> {
         let mut usable = self.brokers.replicas(read.declared_factor, read.number);
         usable.retain(|id| self.ids.contains(id) && self.brokers.is_listed(*id));
         usable.sort_unstable();
@@ -162,15 +162,16 @@ impl Followers {
 
 impl Redirects {
     /// The broker that should serve the partition. `None` if this node does.
-    pub fn target(&mut self, handler: &Handler, route: &ReadRoute, read: PartitionRead) -> Option<i32> {
+    pub fn target(&mut self, handler: &Handler, route: &ReadRoute, read: RequestedRead) -> Option<i32> {
         let Handler { service, kafka, .. } = handler;
         let planned = self.returns.get(&read.id).copied();
+        // A return that has been sent is due again if the consumer has ignored it.
         let is_due =
             matches!(planned, Some(Return::CaughtUpAt(at) | Return::SentAt(at)) if at.elapsed() >= RETURN_DELAY);
         let is_new_visit = matches!(planned, Some(Return::SentAt(at)) if at.elapsed() >= NEW_VISIT_AFTER);
         match route {
             ReadRoute::ToRack(followers) => self.send_to_follower(kafka, followers, read),
-            ReadRoute::ToFollowers(followers) if read.backlog_bytes > 0 && !self.has_failed(read) => {
+            ReadRoute::ToFollowers(followers) if read.backlog_bytes > 0 && !self.detect_failure(read) => {
                 self.send_to_follower(kafka, followers, read)
             }
             ReadRoute::ToLeader { is_far_behind } if (*is_far_behind || is_new_visit) && read.backlog_bytes > 0 => {
@@ -178,7 +179,7 @@ impl Redirects {
                 None
             }
             ReadRoute::ToLeader { .. } if is_due => self.send_to_leader(service, read.id),
-            ReadRoute::Away if is_due || planned.is_none() => self.send_to_leader(service, read.id),
+            ReadRoute::AllToLeader if is_due || planned.is_none() => self.send_to_leader(service, read.id),
             _ => None,
         }
     }
@@ -193,7 +194,7 @@ impl Redirects {
                     self.returns.entry(partition).or_insert(caught_up);
                 }
             }
-            ReadRoute::Away => {}
+            ReadRoute::AllToLeader => {}
             ReadRoute::ToRack(_) | ReadRoute::ToFollowers(_) => {
                 self.sent.retain(|_, sent| sent.at.elapsed() < PAUSE_AFTER_FAILURE);
             }
@@ -201,14 +202,15 @@ impl Redirects {
         self.charge = service.caller().account.charge((self.sent.len() + self.returns.len()) * REDIRECT_BYTES);
     }
 
-    fn has_failed(&mut self, read: PartitionRead) -> bool {
+    /// Notes a client that comes back at the offset of its redirect, and returns whether redirects are suspended.
+    fn detect_failure(&mut self, read: RequestedRead) -> bool {
         if self.sent.get(&read.id).is_some_and(|sent| sent.offset == read.offset) {
             self.failed_at = Some(clock::now());
         }
         self.failed_at.is_some_and(|at| at.elapsed() < PAUSE_AFTER_FAILURE)
     }
 
-    fn send_to_follower(&mut self, kafka: &KafkaState, followers: &Followers, read: PartitionRead) -> Option<i32> {
+    fn send_to_follower(&mut self, kafka: &KafkaState, followers: &Followers, read: RequestedRead) -> Option<i32> {
         if self.sent.get(&read.id).is_some_and(|sent| sent.at.elapsed() < REDIRECT_INTERVAL_MIN) {
             return None;
         }

@@ -1,5 +1,5 @@
 //! The requests of a transactional producer: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and
-//! EndTxn.
+//! EndTxn. An idempotent producer sends only the first.
 //!
 //! There is no transaction coordinator. Each request becomes one Raft entry, which the state machine accepts or
 //! refuses. `turns.rs` explains how delayed requests are detected.
@@ -14,8 +14,8 @@ use seedlog_broker::Transaction;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ByTopic,
-    CommitResult, EndTxnRequest, EndTxnResponse, InitProducerIdRequest, OffsetToCommit, TxnOffset,
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    CommitResult, EndTxnRequest, EndTxnResponse, InitProducerIdRequest, InitProducerIdResponse, OffsetToCommit,
+    TxnOffset, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use seedlog_raft::ProposeError;
 use seedlog_state::groups::TransactionOffsets;
@@ -26,8 +26,38 @@ use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionE
 const INIT_FENCED_FROM_VERSION: i16 = 4;
 const FENCED_FROM_VERSION: i16 = 2;
 
+pub async fn init_producer_id(
+    handler: &Handler,
+    request: InitProducerIdRequest,
+    turns: &mut ConnectionTurns,
+) -> InitProducerIdResponse {
+    let registered = match request.transactional_id.as_deref() {
+        _ if (request.producer_id == -1) != (request.producer_epoch == -1) => {
+            Err(KafkaError::new(ErrorCode::INVALID_REQUEST, "the request has only one of producer id and epoch"))
+        }
+        Some(name) => init_transactional(handler, name, &request, turns).await,
+        // As in Kafka, a producer without a transactional id always gets a new id.
+        None => init_idempotent(handler).await,
+    };
+    match registered {
+        Ok(ProducerEpoch { id, epoch }) => InitProducerIdResponse {
+            producer_id: id.cast_signed(),
+            producer_epoch: epoch.cast_signed(),
+            ..Default::default()
+        },
+        Err(error) => InitProducerIdResponse { error: handler.report_code(error), ..Default::default() },
+    }
+}
+
+async fn init_idempotent(handler: &Handler) -> Result<ProducerEpoch, KafkaError> {
+    match handler.service.register_producer().await {
+        Ok(id) => Ok(ProducerEpoch { id, epoch: 0 }),
+        Err(error) => Err(KafkaError::from(error).with_retry_code(ErrorCode::COORDINATOR_NOT_AVAILABLE).for_cluster()),
+    }
+}
+
 /// InitProducerId with the transactional id `name`.
-pub async fn init(
+async fn init_transactional(
     handler: &Handler,
     name: &str,
     request: &InitProducerIdRequest,
@@ -35,9 +65,9 @@ pub async fn init(
 ) -> Result<ProducerEpoch, KafkaError> {
     let transaction = handler.open_transaction(Permission::WRITE, name).await?;
     let timeout_ms = check_timeout(handler, request.transaction_timeout_ms)?;
-    let named = (request.producer_id != -1).then(|| to_producer_epoch(request.producer_id, request.producer_epoch));
+    let previous = (request.producer_id != -1).then(|| to_producer_epoch(request.producer_id, request.producer_epoch));
 
-    let outcome = transaction.init(named, timeout_ms, turns.seen_index()).await;
+    let outcome = transaction.init(previous, timeout_ms, turns.seen_index()).await;
     turns.record_outcome(None, &outcome);
     let progress = outcome
         .map_err(|error| fenced_from_version(INIT_FENCED_FROM_VERSION, handler, transaction_error(handler, error)))?;
@@ -188,13 +218,13 @@ pub async fn commit_offsets(
 }
 
 fn to_commit_offsets(topic: ByTopic<TxnOffset>) -> ByTopic<OffsetToCommit> {
-    let plain = |TxnOffset { partition, offset, metadata, .. }| OffsetToCommit {
+    let convert = |TxnOffset { partition, offset, metadata, .. }| OffsetToCommit {
         partition,
         offset,
         metadata,
         ..OffsetToCommit::default()
     };
-    ByTopic { name: topic.name, partitions: topic.partitions.into_iter().map(plain).collect() }
+    ByTopic { name: topic.name, partitions: topic.partitions.into_iter().map(convert).collect() }
 }
 
 fn offsets_error(handler: &Handler, error: ProposeError, group: &str) -> KafkaError {

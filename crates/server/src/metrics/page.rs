@@ -113,22 +113,14 @@ impl MetricsPage {
 
     /// Adds a gauge, and appends `_bytes` to its name.
     pub fn bytes(&mut self, name: &str, help: &str, value: impl Into<Option<u64>>) {
-        self.register(
-            name,
-            help,
-            Some(Unit::Bytes),
-            unlabelled(MetricType::Gauge, value.into().map(SampleValue::Count)),
-        );
+        let samples = unlabelled(MetricType::Gauge, value.into().map(SampleValue::Count));
+        self.register(name, help, Some(Unit::Bytes), samples);
     }
 
     /// Adds a gauge, and appends `_seconds` to its name.
     pub fn seconds(&mut self, name: &str, help: &str, value: impl Into<Option<f64>>) {
-        self.register(
-            name,
-            help,
-            Some(Unit::Seconds),
-            unlabelled(MetricType::Gauge, value.into().map(SampleValue::Number)),
-        );
+        let samples = unlabelled(MetricType::Gauge, value.into().map(SampleValue::Number));
+        self.register(name, help, Some(Unit::Seconds), samples);
     }
 
     pub fn counter(&mut self, name: &str, help: &str, value: impl Into<Option<u64>>) {
@@ -151,21 +143,17 @@ impl MetricsPage {
 
     /// Adds a histogram, and appends `_seconds` to its name.
     pub fn duration_histogram(&mut self, name: &str, help: &str, values: Distribution) {
-        self.register(
-            name,
-            help,
-            Some(Unit::Seconds),
-            unlabelled(MetricType::Histogram, Some(SampleValue::Distribution(values))),
-        );
+        let samples = unlabelled(MetricType::Histogram, Some(SampleValue::Distribution(values)));
+        self.register(name, help, Some(Unit::Seconds), samples);
     }
 
     /// One histogram of durations for each method. The name ends in `_seconds`.
     pub fn durations_by_method(&mut self, name: &str, help: &str, values: Vec<(&'static str, Distribution)>) {
         let mut samples = Vec::new();
-        for (value, distribution) in values {
-            let series = (format!("seedlog_{name}_seconds_bucket"), format!("method=\"{value}\""));
+        for (method, distribution) in values {
+            let series = (format!("seedlog_{name}_seconds_bucket"), format!("method=\"{method}\""));
             self.exemplars.insert(series, distribution.exemplars.clone());
-            samples.push((vec![value.to_owned()], SampleValue::Distribution(distribution)));
+            samples.push((vec![method.to_owned()], SampleValue::Distribution(distribution)));
         }
         let samples = MetricFamily { kind: MetricType::Histogram, labels: vec!["method"], samples };
         self.register(name, help, Some(Unit::Seconds), samples);
@@ -173,12 +161,8 @@ impl MetricsPage {
 
     /// A metric without the prefix `seedlog_`, as Prometheus' own client libraries name it.
     pub fn process_gauge(&mut self, name: &str, help: &str, unit: Option<Unit>, value: Option<f64>) {
-        self.register_without_prefix(
-            name.to_owned(),
-            help,
-            unit,
-            unlabelled(MetricType::Gauge, value.map(SampleValue::Number)),
-        );
+        let samples = unlabelled(MetricType::Gauge, value.map(SampleValue::Number));
+        self.register_without_prefix(name.to_owned(), help, unit, samples);
     }
 
     pub fn process_cpu(&mut self, seconds: Option<f64>) {

@@ -134,6 +134,7 @@ impl PartitionConsumer {
                 return Ok(response);
             }
 
+            // A later offset means that `offset` lies in a gap.
             let next = response.record.as_ref().map_or(response.next_offset, |record| record.offset);
             if shape.is_by_offset && next > offset {
                 return Err(ApiError::RecordRemoved { asked: offset, next });
@@ -191,11 +192,7 @@ impl PartitionConsumer {
         } else {
             // Decoded records can take far more memory than their batches, and are charged only afterwards.
             account.wait_for_memory().await;
-            let decoder = &self.native.decoder;
-            let decoded = decoder.records(self.reader.partition.id(), &batches, limits.records_max, limits.bytes_max);
-            let undecodable =
-                |bad| ApiError::Internal { what: format!("a batch at or after offset {from} is invalid: {bad}") };
-            (response.records, bytes) = decoded.map_err(undecodable)?;
+            bytes = self.decode_into(&mut response, &batches, from, limits)?;
             record_count = response.records.len() as u64;
 
             // A limit may have ended the response before the last record that was read.
@@ -220,6 +217,23 @@ impl PartitionConsumer {
             response.tombstones_end = read.partition.compaction.tombstones_end;
         }
         Ok(ChargedResponse { response, charge })
+    }
+
+    /// Sets the records of `response`, and returns their size in bytes.
+    fn decode_into(
+        &self,
+        response: &mut ConsumeResponse,
+        batches: &[StoredBatch],
+        from: u64,
+        limits: ReadLimits,
+    ) -> Result<usize, ApiError> {
+        let decoded =
+            self.native.decoder.records(self.reader.partition.id(), batches, limits.records_max, limits.bytes_max);
+        let undecodable =
+            |bad| ApiError::Internal { what: format!("a batch at or after offset {from} is invalid: {bad}") };
+        let (records, bytes) = decoded.map_err(undecodable)?;
+        response.records = records;
+        Ok(bytes)
     }
 
     /// The offset at which the request starts.
@@ -276,9 +290,10 @@ pub(crate) enum ResponseField {
 }
 
 impl ResponseShape {
-    /// `bytes` is the approximate size of a response if the request sets no limit.
-    pub fn of(request: &ConsumeRequest, bytes: usize) -> Result<ResponseShape, ApiError> {
-        let bytes_max = if request.max_bytes == 0 { bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
+    /// `default_bytes` is the approximate size of a response if the request sets no limit.
+    pub fn of(request: &ConsumeRequest, default_bytes: usize) -> Result<ResponseShape, ApiError> {
+        let bytes_max =
+            if request.max_bytes == 0 { default_bytes } else { (request.max_bytes as usize).min(READ_BYTES_MAX) };
         let field = if request.batches { ResponseField::Batches } else { ResponseField::Records };
         let is_by_offset = request.start == i32::from(Start::Offset);
         match request.max_records as usize {

@@ -23,6 +23,11 @@ use seedlog_state::refusal::Refusal;
 use seedlog_state::topics::PartitionId;
 use std::collections::BTreeMap;
 
+/// The memory that the removal of one offset takes until the log has it.
+const REMOVAL_BYTES: usize = 64;
+/// No member has a longer id.
+const MEMBER_ID_BYTES_MAX: usize = 256;
+
 /// Returns a group's committed offsets, for one topic or for all that the caller may see.
 ///
 /// # Errors
@@ -77,7 +82,7 @@ pub async fn commit_offsets(
 
     let mut offsets = BTreeMap::new();
     let mut is_confirmed = false;
-    let mut names = Vec::new();
+    let mut topic_names = Vec::new();
     for TopicOffsets { topic: name, topic_id, partitions, mirror_claim } in topics {
         let opened = service.open(Permission::READ, &name)?;
         // Local state suffices if this call has already caught up with the leader, or if the request has the topic
@@ -108,7 +113,7 @@ pub async fn commit_offsets(
                 return Err(malformed(what));
             }
         }
-        names.push(opened.name().to_owned());
+        topic_names.push(opened.name().to_owned());
     }
     if offsets.is_empty() {
         return Err(malformed("the commit has no offset"));
@@ -116,9 +121,10 @@ pub async fn commit_offsets(
 
     match group.commit(committed_by, offsets).await {
         Ok(bookmark) => Ok(CommitOffsetsResponse { bookmark: bookmark.map(bookmark_message) }),
+        // These refusals are about one of the topics, but do not say which.
         Err(
             error @ ProposeError::Refused(Refusal::UnknownTopic | Refusal::NotMirrored | Refusal::StaleClaim { .. }),
-        ) => Err(service.propose_error(error, &format!("{:.500}", names.join(" or ")))),
+        ) => Err(service.propose_error(error, &format!("{:.500}", topic_names.join(" or ")))),
         Err(error) => Err(service.propose_error(error, &request.group)),
     }
 }
@@ -133,8 +139,9 @@ pub async fn list_groups(
     request: ListGroupsRequest,
 ) -> Result<ListGroupsResponse, ApiError> {
     let topic_filter = request.topic.as_ref().map(|name| service.open(Permission::DESCRIBE, name)).transpose()?;
-    let is_shown = |topic: &str| {
-        topic_filter.as_ref().map_or_else(|| service.may_see_topic(topic), |topic_filter| topic_filter.name() == topic)
+    let is_shown = |topic: &str| match &topic_filter {
+        Some(wanted) => wanted.name() == topic,
+        None => service.may_see_topic(topic),
     };
 
     service.confirm().await?;
@@ -169,13 +176,13 @@ pub async fn describe_group(
     let name = request.group;
     let opened = service.open_group(Permission::DESCRIBE_GROUP, &name)?;
     service.confirm().await?;
-    let waits = opened.waits_for_joins().await;
+    let waits_for_joins = opened.waits_for_joins().await;
     let _permit = diagnostics.acquire_offset_scan_permit().await;
     let (groups, topics) = service.monitor().groups();
     let Some(stored) = groups.get(&name) else { return Err(ApiError::UnknownGroup { name }) };
 
     let mut group = describe(&name, stored, &topics, |topic| service.may_see_topic(topic));
-    group.is_rebalancing |= waits;
+    group.is_rebalancing |= waits_for_joins;
     Ok(DescribeGroupResponse { group: Some(with_progress(service, diagnostics, group)), bookmark: service.bookmark() })
 }
 
@@ -223,11 +230,6 @@ pub async fn delete_group(service: &Service, request: DeleteGroupRequest) -> Res
     deleted.map_err(|error| service.propose_error(error, &request.group))?;
     Ok(DeleteGroupResponse {})
 }
-
-/// The memory that the removal of one offset takes until the log has it.
-const REMOVAL_BYTES: usize = 64;
-/// No member has a longer id.
-const MEMBER_ID_BYTES_MAX: usize = 256;
 
 /// Determines whether a member, a standalone consumer or a mirror commits. A mirror's claims are left empty, to be
 /// filled in once the topic ids are known.

@@ -72,7 +72,7 @@ pub async fn register_producer(
     service: &Service,
     RegisterProducerRequest {}: RegisterProducerRequest,
 ) -> Result<RegisterProducerResponse, ApiError> {
-    Ok(RegisterProducerResponse { producer_id: service.open_producer().await? })
+    Ok(RegisterProducerResponse { producer_id: service.register_producer().await? })
 }
 
 /// Checks the bookmarks, the fields and the records of a request to the topic `opened`.
@@ -133,19 +133,20 @@ impl ValidProduceRequest<'_> {
         let conditions = &self.append.conditions;
         let producer = self.append.batch.producer();
         let fits_new_topic = self.valid.check_for(None, self.service);
-        let suits_new_topic = fits_new_topic.is_ok()
+        let may_create_topic = fits_new_topic.is_ok()
             && self.topic_id.is_none()
             && conditions.mirror_claim.is_none()
             && self.partition.unwrap_or(0) == 0
             && conditions.expected_offset.unwrap_or(0) == 0
             && producer.is_none_or(|producer| producer.sequence == 0);
 
-        let topic = if suits_new_topic {
+        let topic = if may_create_topic {
             self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await
         } else {
             self.opened.confirmed(self.topic_id).await
         };
         if matches!(topic, Err(ApiError::UnknownTopic { .. })) {
+            // An invalid batch is the more useful error, since it also prevents the creation of the topic.
             fits_new_topic?;
         }
         self.target_in(&topic?).await
@@ -168,7 +169,7 @@ impl ValidProduceRequest<'_> {
         }
 
         let of_keys = move |batch| partitioning::of_keys(&batch, partitions, DECOMPRESSED_BYTES_MAX);
-        let number = inspect_batch(&self.service, batch.clone(), of_keys).await?;
+        let number = inspect_batch(self.service, batch.clone(), of_keys).await?;
         let number = number.unwrap_or_else(|| self.round_robin.next(topic.id(), partitions));
         self.opened.partition_of(topic, Some(number))
     }
@@ -189,15 +190,14 @@ fn parse_append(request: ProduceRequest) -> Result<Append, ApiError> {
     }
 
     let producer = producer(&request)?;
-    let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
-        ([], [], true) if gap > 0 => Batch::empty(),
-        ([], [], true) => return Err(ApiError::EmptyRequest),
-        ([], [], false) => Batch::parse(request.batch)?,
-        (records, [], true) | ([], records, true) => {
-            encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer)
-        }
-        (_, _, true) => return Err(ApiError::RecordAndRecords),
-        (_, _, false) => return Err(malformed("the request has a batch and records: set one of them")),
+    let has_batch = !request.batch.is_empty();
+    let batch = match (request.record.as_slice(), &request.records[..]) {
+        ([], []) if has_batch => Batch::parse(request.batch)?,
+        _ if has_batch => return Err(malformed("the request has a batch and records: set one of them")),
+        ([], []) if gap > 0 => Batch::empty(),
+        ([], []) => return Err(ApiError::EmptyRequest),
+        (records, []) | ([], records) => encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer),
+        _ => return Err(ApiError::RecordAndRecords),
     };
     // Only the Kafka handler checks the permission for a transactional id.
     if batch.is_transactional() {
@@ -230,8 +230,6 @@ fn producer(request: &ProduceRequest) -> Result<Option<ProducerSequence>, ApiErr
 mod tests {
     use super::*;
     use crate::limits::Limits;
-    use crate::stage::ServingNode;
-    use crate::testing::serving;
     use seedlog_api::ELEMENTS_MAX;
     use seedlog_api::v1::{Header, Record};
 
@@ -361,6 +359,8 @@ mod tests {
     #[cfg(feature = "http")]
     #[tokio::test]
     async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one() {
+        use crate::stage::ServingNode;
+        use crate::testing::serving;
         use seedlog_state::{Command, Outcome};
 
         let ServingNode { service, native, .. } = serving().await;

@@ -88,10 +88,11 @@ pub async fn describe_topic(
     };
 
     // Read first, so that the offsets below include the producer's records.
-    let positions = producer_id.map(|id| topic.producer(id).ok_or(ApiError::ProducerForgotten { id }));
+    let known_positions = producer_id.and_then(|id| topic.producer(id));
     let info = topic.info().ok_or_else(|| opened.deleted())?;
-    let mut positions = positions.transpose()?.unwrap_or_default();
-    if producer_id.is_some() {
+    let mut positions = Vec::new();
+    if let Some(id) = producer_id {
+        positions = known_positions.ok_or(ApiError::ProducerForgotten { id })?;
         // The topic may have got partitions between the two reads.
         positions.resize(info.partitions.len(), Default::default());
     }
@@ -153,7 +154,8 @@ pub async fn trim(service: &Service, request: TrimRequest) -> Result<TrimRespons
     let target = opened.partition(request.topic_id, request.partition).await?;
     // An offset past the end is probably meant for another partition. Refuse it instead of deleting all records.
     let asked = request.first_offset;
-    if asked > target.partition.range().1 {
+    let (_, local_end) = target.partition.range();
+    if asked > local_end {
         opened.confirmed(Some(target.topic_id)).await?;
         let (first, next) = target.partition.range();
         if asked > next {
@@ -229,6 +231,7 @@ fn parse_change(
     for (key, limit) in [(ConfigKey::RetentionBytes, bytes_max), (ConfigKey::RetentionMs, age_ms_max)] {
         let value = match limit {
             None => continue,
+            // No limit is 0 in the API, and -1 in Kafka.
             Some(0) => -1,
             Some(limit) => i64::try_from(limit).unwrap_or(i64::MAX),
         };

@@ -108,7 +108,7 @@ impl Service {
     }
 
     /// Registers a producer for a caller that may write to any topic, and returns the producer's id.
-    pub(crate) async fn open_producer(&self) -> Result<u64, ApiError> {
+    pub(crate) async fn register_producer(&self) -> Result<u64, ApiError> {
         let topics = self.authorize(Permission::REGISTER_PRODUCER, ANY_TOPIC)?.topics();
         topics.register_producer().await.map_err(|error| self.propose_error(error, ""))
     }

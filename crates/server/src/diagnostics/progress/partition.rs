@@ -34,10 +34,10 @@ pub struct PartitionProgress {
     pub held_ticks: u64,
     /// How often the partition has got a member since the last commit, while it had unread records.
     restarts: u32,
-    /// When the next unread record was appended. This is an estimate, or is outdated, unless `time_offset` is its
-    /// offset.
+    /// When the next unread record was appended. This is an estimate, or is outdated, unless that record is at
+    /// `measured_offset`.
     next_record_ms: Option<u64>,
-    time_offset: Option<u64>,
+    measured_offset: Option<u64>,
     pub wanted_read: Option<WantedRead>,
 }
 
@@ -117,16 +117,16 @@ impl PartitionProgress {
             *self = PartitionProgress::new(partition);
             return if has_moved_back { Movement::Back } else { Movement::None };
         }
-        let has_had_member = has_member(partition) || (context.has_rebalanced && self.unassigned_ticks > 0);
-        self.restarts += u32::from(has_had_member && self.unassigned_ticks > 0);
-        self.unassigned_ticks =
-            if has_had_member { u64::from(!has_member(partition)) } else { self.unassigned_ticks + 1 };
+        self.observe_assignment(partition, context.has_rebalanced);
         let has_consumer = has_member(partition) || context.is_standalone || self.is_crashing();
 
         let end = readable_end(partition);
         self.held_ticks = if partition.first_open_offset == Some(self.end) { self.held_ticks + 1 } else { 0 };
         let mut movement = Movement::None;
-        if let Some((committed, before)) = partition.offset.zip(self.committed).filter(|(now, before)| now > before) {
+        if let Some(committed) = partition.offset
+            && let Some(before) = self.committed
+            && committed > before
+        {
             let offsets = committed.min(end).saturating_sub(before);
             movement = Movement::Forward { offsets, waited_ticks: has_consumer.then_some(self.waited_ticks) };
             self.committed = partition.offset;
@@ -153,6 +153,17 @@ impl PartitionProgress {
         movement
     }
 
+    fn observe_assignment(&mut self, partition: &GroupPartition, has_rebalanced: bool) {
+        if self.unassigned_ticks > 0 && (has_member(partition) || has_rebalanced) {
+            // The partition has got a member since the last tick, even if that member is gone again.
+            self.restarts += 1;
+            self.unassigned_ticks = 0;
+        }
+        if !has_member(partition) {
+            self.unassigned_ticks += 1;
+        }
+    }
+
     fn measure_backlog(&mut self, partition: &GroupPartition) {
         self.backlog = self.end_at_commit.saturating_sub(self.position(partition));
         self.end_at_commit = readable_end(partition);
@@ -171,7 +182,7 @@ impl PartitionProgress {
             self.next_record_ms = (offset < readable_end(partition)).then_some(now_ms);
         }
         let delay_ticks = self.wanted_read.map_or(0, |read| read.delay_ticks + 1);
-        let needs_read = !is_new && self.time_offset != Some(offset);
+        let needs_read = !is_new && self.measured_offset != Some(offset);
         self.wanted_read = needs_read.then_some(WantedRead { partition: partition.partition, offset, delay_ticks });
     }
 
@@ -181,7 +192,7 @@ impl PartitionProgress {
         match found {
             Some(NextRecord::AppendedAt { time_ms }) => {
                 self.next_record_ms = Some(time_ms);
-                self.time_offset = Some(offset);
+                self.measured_offset = Some(offset);
             }
             Some(NextRecord::NotBefore { offset }) => self.gap_end = offset,
             None => {}

@@ -68,10 +68,12 @@ pub struct GroupContext {
 
 impl Membership {
     pub fn of(group: &Group) -> Membership {
-        match group.generation {
-            _ if !group.members.is_empty() => Membership::Present,
-            0 => Membership::Never,
-            _ => Membership::Left,
+        if !group.members.is_empty() {
+            Membership::Present
+        } else if group.generation == 0 {
+            Membership::Never
+        } else {
+            Membership::Left
         }
     }
 }
@@ -122,8 +124,8 @@ struct RecentWaits {
 
 impl RecentWaits {
     fn stall_ticks(&self) -> u64 {
-        let least = if self.commits < KNOWN_COMMITS_MIN { UNKNOWN_STALL_TICKS } else { STALL_TICKS_MIN };
-        (STALL_FACTOR * self.longest_in_period.max(self.longest_in_last_period)).clamp(least, STALL_TICKS_MAX)
+        let ticks_min = if self.commits < KNOWN_COMMITS_MIN { UNKNOWN_STALL_TICKS } else { STALL_TICKS_MIN };
+        (STALL_FACTOR * self.longest_in_period.max(self.longest_in_last_period)).clamp(ticks_min, STALL_TICKS_MAX)
     }
 }
 
@@ -162,7 +164,8 @@ impl TopicProgress {
             let backlog = self.partitions.values().map(|it| it.backlog).fold(0, u64::saturating_add);
             self.trend.add(BacklogPoint { tick: self.ticks, backlog, appended: self.appended_to_backlog });
         }
-        let is_unread = |it: &GroupPartition| self.is_read(it, group.membership) && self.unread_offset(it).is_some();
+        let is_unread =
+            |it: &GroupPartition| self.should_consume(it, group.membership) && self.unread_offset(it).is_some();
         if topic.partitions.iter().any(|it| it.offset.is_some()) && !topic.partitions.iter().any(is_unread) {
             self.trend = BacklogTrend::keeping_up();
         }
@@ -195,9 +198,9 @@ impl TopicProgress {
         }
     }
 
-    /// Whether the partition is the group's to read. A standalone consumer chooses its partitions, but only its regular
-    /// commits tell it from an operator.
-    fn is_read(&self, partition: &GroupPartition, membership: Membership) -> bool {
+    /// Whether the group is expected to read the partition. A standalone consumer chooses its partitions, but only its
+    /// regular commits tell it from an operator.
+    fn should_consume(&self, partition: &GroupPartition, membership: Membership) -> bool {
         let commits_regularly = self.memberless_commits >= KNOWN_COMMITS_MIN && self.has_recent_commit();
         partition.offset.is_some() || membership != Membership::Never || !commits_regularly
     }
@@ -210,7 +213,7 @@ impl TopicProgress {
         let mut before = std::mem::take(&mut self.partitions);
         let mut movements = Vec::new();
         for partition in &topic.partitions {
-            if !self.is_read(partition, group.membership) {
+            if !self.should_consume(partition, group.membership) {
                 continue;
             }
             let Some(mut progress) = before.remove(&partition.partition) else {
@@ -249,7 +252,7 @@ impl TopicProgress {
     pub fn annotate(&self, topic: &mut GroupTopic, membership: Membership, now_ms: u64) {
         let has_consumer = self.has_consumer(membership);
         let mut status = ConsumerStatus::CaughtUp;
-        for partition in topic.partitions.iter_mut().filter(|it| self.is_read(it, membership)) {
+        for partition in topic.partitions.iter_mut().filter(|it| self.should_consume(it, membership)) {
             partition.lag = Some(partition.next_offset.saturating_sub(committed_position(partition)));
             let progress = self.partitions.get(&partition.partition);
             let Some(position) = self.unread_offset(partition) else {
@@ -281,8 +284,10 @@ impl TopicProgress {
         if unchanged.is_some_and(PartitionProgress::is_crashing) && waited_ticks >= STALL_TICKS_MIN {
             return ConsumerStatus::Stalled;
         }
+        if !has_consumer {
+            return ConsumerStatus::Stopped;
+        }
         match partition.offset {
-            _ if !has_consumer => ConsumerStatus::Stopped,
             Some(_) if is_overdue => ConsumerStatus::Stalled,
             None if is_overdue => ConsumerStatus::NotCommitting,
             None if waited_ticks > 0 || unchanged.is_none() => self.trend.status().worse(ConsumerStatus::Measuring),

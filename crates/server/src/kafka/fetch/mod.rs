@@ -14,7 +14,7 @@ mod read;
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::leader_change::LeaderChangeNotice;
-use super::redirects::{PartitionRead, ReadRoute, Redirects};
+use super::redirects::{ReadRoute, Redirects, RequestedRead};
 use super::replicas::declared_factor;
 use super::throttle::Throttle;
 use super::versions::ClientSoftware;
@@ -128,7 +128,7 @@ fn redirect(
 
     let factors: Vec<_> = cursors.topics.iter().map(|topic| declared_factor(&topic.handle)).collect();
     for cursor in cursors.parts.iter_mut().flatten() {
-        let read = PartitionRead {
+        let read = RequestedRead {
             id: cursor.partition.id,
             number: cursor.number,
             declared_factor: factors[cursor.topic],

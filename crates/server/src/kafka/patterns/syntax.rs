@@ -44,7 +44,7 @@ struct Translator<'a> {
 impl<'a> Translator<'a> {
     fn translate_next(&mut self) -> Parsed<()> {
         let follows_repetition = std::mem::take(&mut self.follows_repetition);
-        if let Some(counts) = self.repetition()? {
+        if let Some(counts) = self.take_repetition()? {
             if follows_repetition {
                 return Err("nested repetition operator");
             }
@@ -76,7 +76,7 @@ impl<'a> Translator<'a> {
         } else {
             // RE2/J does not repeat a brace, even one that stands for itself.
             self.follows_repetition = self.rest.starts_with('{');
-            let code = self.character()?;
+            let code = self.take_character()?;
             self.push_literal(code);
         }
         Ok(())
@@ -92,7 +92,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Reads a repetition operator, if one is next, and returns it in the form with braces.
-    fn repetition(&mut self) -> Parsed<Option<String>> {
+    fn take_repetition(&mut self) -> Parsed<Option<String>> {
         for (operator, counts) in [("*", "{0,}"), ("+", "{1,}"), ("?", "{0,1}")] {
             if self.skip(operator) {
                 return Ok(Some(counts.to_owned()));
@@ -103,10 +103,11 @@ impl<'a> Translator<'a> {
         let Some((counts, rest)) = self.rest.strip_prefix('{').and_then(|rest| rest.split_once('}')) else {
             return Ok(None);
         };
-        let (min, max) = counts.split_once(',').filter(|(_, max)| !max.is_empty()).unwrap_or_else(|| {
-            let only = counts.strip_suffix(',').unwrap_or(counts);
-            (only, only)
-        });
+        let (min, max) = match counts.split_once(',') {
+            Some((min, "")) => (min, min),
+            Some(bounds) => bounds,
+            None => (counts, counts),
+        };
         let (Some(min), Some(max)) = (parse_count(min), parse_count(max)) else { return Ok(None) };
         if min > max || max > REPETITIONS_MAX {
             return Err("repetition counts that descend or exceed 1000");
@@ -174,8 +175,8 @@ impl<'a> Translator<'a> {
         if let Some(set) = self.escaped_class()? {
             return Ok(set);
         }
-        let first = self.character()?;
-        let last = if !self.rest.starts_with("-]") && self.skip("-") { self.character()? } else { first };
+        let first = self.take_character()?;
+        let last = if !self.rest.starts_with("-]") && self.skip("-") { self.take_character()? } else { first };
         if last < first {
             return Err("descending range");
         }
@@ -205,7 +206,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Reads a character, which may be escaped, and returns its code point.
-    fn character(&mut self) -> Parsed<u32> {
+    fn take_character(&mut self) -> Parsed<u32> {
         if self.skip("\\") {
             return self.escaped_character().ok_or("invalid escape sequence");
         }
@@ -240,7 +241,9 @@ impl<'a> Translator<'a> {
 
     /// Skips `prefix` if it is next, and says whether it was.
     fn skip(&mut self, prefix: &str) -> bool {
-        self.rest.strip_prefix(prefix).map(|rest| self.rest = rest).is_some()
+        let Some(rest) = self.rest.strip_prefix(prefix) else { return false };
+        self.rest = rest;
+        true
     }
 
     /// Reads the text before `end`, and skips `end`. Reads nothing if there is no `end`.

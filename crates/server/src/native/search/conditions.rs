@@ -88,7 +88,7 @@ impl Conditions {
 impl BatchConditions<'_> {
     pub fn check(&self, record: &Record<'_>, decoder: &mut Decoder) -> Outcome {
         let mut outcome = Outcome::Match;
-        for check in [Self::check_key, Self::check_text, Self::check_field] {
+        for check in [Self::check_key, Self::check_text, Self::check_fields] {
             match check(self, record, decoder) {
                 Ok(true) => {}
                 Ok(false) => return Outcome::NoMatch,
@@ -128,7 +128,7 @@ impl BatchConditions<'_> {
         }
     }
 
-    fn check_field(&self, record: &Record<'_>, decoder: &mut Decoder) -> Result<bool, DecodeError> {
+    fn check_fields(&self, record: &Record<'_>, decoder: &mut Decoder) -> Result<bool, DecodeError> {
         if self.conditions.fields.is_empty() {
             return Ok(true);
         }
@@ -138,6 +138,7 @@ impl BatchConditions<'_> {
 
         let mut all_hold = true;
         for FieldCheck { comparison, was_found } in &self.conditions.fields {
+            // Once the record has failed, a field is evaluated only to learn whether any record has it.
             if all_hold || !was_found.load(Ordering::Relaxed) {
                 let outcome = comparison.evaluate(json).ok_or_else(|| self.conditions.not_json.clone())?;
                 was_found.fetch_or(outcome != FieldOutcome::Absent, Ordering::Relaxed);

@@ -153,15 +153,16 @@ impl SearchCursor {
     fn range_after_compaction(&self) -> Option<SearchRange> {
         let then = self.origin?;
         let now = origin_of(&self.reader.state().ok()?);
-        (now.compaction_revision != then.compaction_revision && now.end_offset > then.end_offset).then_some(
-            SearchRange {
-                partition: self.reader.number,
-                first_offset: then.end_offset,
-                end_offset: Some(now.end_offset),
-                reached_ms: None,
-                origin: Some(now),
-            },
-        )
+        if now.compaction_revision == then.compaction_revision || now.end_offset <= then.end_offset {
+            return None;
+        }
+        Some(SearchRange {
+            partition: self.reader.number,
+            first_offset: then.end_offset,
+            end_offset: Some(now.end_offset),
+            reached_ms: None,
+            origin: Some(now),
+        })
     }
 
     fn time_ms(&self) -> Option<i64> {
@@ -199,6 +200,7 @@ impl SearchCursor {
 
     /// Examines at least one more offset. The earlier matches must have been taken.
     pub async fn read(&mut self) -> Result<(), ApiError> {
+        // Before the first read, skip the offsets that are known to be too old.
         if self.reached_ms.is_none()
             && let Some(since_ms) = self.step.filter.since_ms
         {
@@ -221,7 +223,8 @@ impl SearchCursor {
             Direction::Backward => self.unread.end = examined.boundary,
         }
         self.matches = with_merge_times(examined.matches, self.step.filter.direction);
-        self.earlier_undecoded += std::mem::replace(&mut self.last_undecoded, examined.undecoded);
+        self.earlier_undecoded += self.last_undecoded;
+        self.last_undecoded = examined.undecoded;
         self.decode_failures.extend(examined.decode_failures);
         self.reached_ms = examined.reached_ms.or(self.reached_ms);
         self.last_read_bytes = examined.bytes.max(charge.bytes()).max(READ_BYTES_MIN);
@@ -278,8 +281,8 @@ fn with_merge_times(records: Vec<Match>, direction: Direction) -> VecDeque<Pendi
     let mut matches: VecDeque<PendingMatch> = VecDeque::with_capacity(records.len());
     for found in records.into_iter().rev() {
         let own_ms = found.record.timestamp_ms();
-        let behind_ms = matches.front().map_or(own_ms, |behind| behind.merge_ms);
-        let merge_ms = if direction == Direction::Forward { own_ms.min(behind_ms) } else { own_ms.max(behind_ms) };
+        let next_ms = matches.front().map_or(own_ms, |next| next.merge_ms);
+        let merge_ms = if direction == Direction::Forward { own_ms.min(next_ms) } else { own_ms.max(next_ms) };
         matches.push_front(PendingMatch { found, merge_ms });
     }
     matches
