@@ -61,8 +61,8 @@ pub async fn examine(connection: &Connection, with_details: bool) -> Result<Clus
     }
 
     // Behind a load balancer, a live node that does not respond is no finding.
-    let reachable = report.members.iter().filter(|it| !(is_balanced && it.listed.is_alive()));
-    report.findings.extend(reachable.filter_map(no_response_finding));
+    let expected_to_respond = report.members.iter().filter(|it| !(is_balanced && it.listed.is_alive()));
+    report.findings.extend(expected_to_respond.filter_map(no_response_finding));
     report.add_address_findings(address_findings);
     report.add_findings_of_nodes();
     report.findings.extend(compare::findings(&report.members, &report.responses));
