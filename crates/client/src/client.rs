@@ -1,13 +1,13 @@
 //! [`Client`]: a gRPC client of one node, which never retries a call.
 //!
 //! This file has the connection, the request headers, and the calls that produce and read records. The other calls are
-//! in `topics.rs`, `groups.rs`, `access.rs`, `transactions.rs` and `admin.rs`.
+//! in `produce_stream.rs`, `topics.rs`, `groups.rs`, `access.rs`, `transactions.rs` and `admin.rs`.
 
 use crate::bookmarks::{Bookmarks, CallBookmarks};
 use crate::conditions::Conditions;
 use crate::error::Error;
+use crate::fetch::{Fetch, Page, Start};
 use crate::options::Options;
-use crate::produce_stream::{self, ProduceResults, ProduceSender};
 use crate::produced::{Produced, checked_request, result_of_response};
 use crate::tail::{FetchedBatches, Tail, WRONG_NEXT_OFFSET};
 use crate::target::Target;
@@ -16,14 +16,13 @@ use seedlog_api::v1::admin_client::AdminClient;
 use seedlog_api::v1::group_service_client::GroupServiceClient;
 use seedlog_api::v1::log_client::LogClient;
 use seedlog_api::v1::{
-    self, ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, Record, RegisterProducerRequest,
+    ConsumeRequest, ConsumeResponse, GetServersRequest, GetServersResponse, Record, RegisterProducerRequest,
     SearchRequest, SearchResponse, Server,
 };
 use seedlog_api::{ApiError, BOOKMARK, LEADER};
 use seedlog_runtime::clock;
 use seedlog_runtime::rpc::{BadAddress, Login, MESSAGE_BYTES_MAX, PasswordWithoutTls, wire};
 use seedlog_trace::{Context, TRACEPARENT, TRACESTATE};
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -34,10 +33,10 @@ use tonic::{Request, Response, Status};
 /// A client of one node. Clones share its connection.
 #[derive(Debug, Clone)]
 pub struct Client {
-    address: Arc<str>,
+    pub(crate) address: Arc<str>,
     /// The header with the login, if there is one.
     authorization: Result<Option<AsciiMetadataValue>, PasswordWithoutTls>,
-    log: LogClient<Channel>,
+    pub(crate) log: LogClient<Channel>,
     pub(crate) admin: AdminClient<Channel>,
     pub(crate) groups: GroupServiceClient<Channel>,
     pub(crate) options: Options,
@@ -45,81 +44,11 @@ pub struct Client {
     /// Notified when a response mentions that another node is the leader.
     leader_hints: Option<Arc<Notify>>,
     /// The span to which the calls belong.
-    trace: Option<Context>,
+    pub(crate) trace: Option<Context>,
     /// The id of the cluster that the node must belong to.
     cluster: Option<AsciiMetadataValue>,
     /// Requests carry these bookmarks, and responses update them.
     bookmarks: Option<Bookmarks>,
-}
-
-/// Where to start reading.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
-    Offset(u64),
-    Earliest,
-    /// The first record that is appended from now on.
-    Latest,
-    /// The first record whose timestamp is at least this, in milliseconds since 1970. Later records may be older.
-    Time(i64),
-}
-
-/// A read of a limited number of records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fetch {
-    pub start: Start,
-    pub records_max: u32,
-    /// About how many bytes the response may have. 0: the node decides.
-    pub bytes_max: u32,
-    /// How long the node waits for a record if there is none.
-    pub wait: Duration,
-}
-
-/// The result of one read.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Page {
-    /// Empty if compaction has removed all records that the read covered.
-    pub records: Vec<Record>,
-    /// Where the next read continues.
-    pub next_offset: u64,
-    /// The end of the partition when it was read.
-    pub end_offset: u64,
-}
-
-impl Fetch {
-    fn request(self) -> ConsumeRequest {
-        ConsumeRequest {
-            max_records: self.records_max.max(1),
-            max_bytes: self.bytes_max,
-            wait_ms: u32::try_from(self.wait.as_millis()).unwrap_or(u32::MAX),
-            ..self.start.request()
-        }
-    }
-}
-
-impl Start {
-    pub(crate) fn offset(self) -> Option<u64> {
-        match self {
-            Start::Offset(offset) => Some(offset),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn time_ms(self) -> Option<i64> {
-        match self {
-            Start::Time(time_ms) => Some(time_ms),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn request(self) -> ConsumeRequest {
-        let at = |start: v1::Start| ConsumeRequest { start: start.into(), ..ConsumeRequest::default() };
-        match self {
-            Start::Offset(offset) => ConsumeRequest { offset, ..at(v1::Start::Offset) },
-            Start::Earliest => at(v1::Start::Earliest),
-            Start::Latest => at(v1::Start::Latest),
-            Start::Time(start_time_ms) => ConsumeRequest { start_time_ms, ..at(v1::Start::Time) },
-        }
-    }
 }
 
 impl Client {
@@ -232,7 +161,7 @@ impl Client {
     }
 
     /// Awaits `call`, and notifies `leader_hints` if the response or the error names another node as the leader.
-    async fn watch_for_leader_hint<A>(
+    pub(crate) async fn watch_for_leader_hint<A>(
         &self,
         call: impl Future<Output = Result<Response<A>, Status>>,
     ) -> Result<Response<A>, Status> {
@@ -381,27 +310,6 @@ impl Client {
         Ok(Tail::new(self.address.clone(), responses, bookmarks))
     }
 
-    /// Opens a stream of produce requests, which need not wait for each other's responses. Drop the sender after the
-    /// last request; the results then end after the last response.
-    pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
-        let mut log = self.log.clone();
-        let call = |requests| async move {
-            let request = self.request(requests)?;
-            self.with_timeout(self.options.response_timeout, self.watch_for_leader_hint(log.produce_stream(request)))
-                .await
-        };
-        let bookmarks = self.call_bookmarks();
-        produce_stream::open(
-            self.address.clone(),
-            &self.options,
-            self.target.clone(),
-            self.trace.clone(),
-            bookmarks,
-            call,
-        )
-        .await
-    }
-
     /// The nodes of the cluster, as this node knows them.
     pub async fn servers(&self) -> Result<Vec<Server>, Error> {
         Ok(self.members().await?.servers)
@@ -438,7 +346,7 @@ impl Client {
         Ok(wire(response)?)
     }
 
-    async fn with_timeout<A>(
+    pub(crate) async fn with_timeout<A>(
         &self,
         timeout: Duration,
         call: impl Future<Output = Result<Response<A>, Status>>,

@@ -17,19 +17,20 @@ use seedlog_runtime::clock;
 /// use seedlog_client::{ApiError, Cluster, Conditions, Error, ProducerSequence, Record};
 ///
 /// let cluster = Cluster::connect([&address])?;
+/// let log = cluster.topic("default").only_partition();
 /// let record = |value: &'static str| vec![Record { value: value.into(), ..Record::default() }];
 ///
 /// // Only one of two producers can append at the same offset.
-/// let only_here = Conditions { expected_offset: Some(cluster.next_offset().await?), ..Conditions::default() };
-/// cluster.produce_if(record("first"), &only_here).await?;
-/// let refused = cluster.produce_if(record("second"), &only_here).await;
+/// let only_here = Conditions { expected_offset: Some(log.next_offset().await?), ..Conditions::default() };
+/// log.produce_if(record("first"), &only_here).await?;
+/// let refused = log.produce_if(record("second"), &only_here).await;
 /// assert!(matches!(refused, Err(Error::Server(ApiError::ExpectedOffset { expected: 0, next: 1 }))));
 ///
 /// // The same records sent twice are in the log once.
 /// let producer = Some(ProducerSequence { id: cluster.register_producer().await?, epoch: 0, sequence: 0 });
 /// let once = Conditions { producer, ..Conditions::default() };
-/// assert!(!cluster.produce_if(record("once"), &once).await?.repeated);
-/// assert!(cluster.produce_if(record("once"), &once).await?.repeated);
+/// assert!(!log.produce_if(record("once"), &once).await?.repeated);
+/// assert!(log.produce_if(record("once"), &once).await?.repeated);
 /// # node.shutdown().await;
 /// # Ok(())
 /// # }

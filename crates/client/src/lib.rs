@@ -40,6 +40,7 @@ mod cluster;
 mod conditions;
 mod consumer;
 mod error;
+mod fetch;
 mod groups;
 pub mod kafka;
 mod options;
@@ -52,7 +53,7 @@ mod topics;
 mod transactions;
 
 pub use bookmarks::Bookmarks;
-pub use client::{Client, Fetch, Page, Start};
+pub use client::Client;
 pub use cluster::{
     Backoff, Cluster, ClusterOptions, ClusterTail, Delivered, Delivery, PartitionClient, Producer, ProducerOptions,
     Resume, TailError, TopicClient, TopicTail,
@@ -60,6 +61,7 @@ pub use cluster::{
 pub use conditions::Conditions;
 pub use consumer::{Consumer, ConsumerOptions, Strategy};
 pub use error::{Error, Outcome};
+pub use fetch::{Fetch, Page, Start};
 pub use options::Options;
 pub use produce_stream::{ProduceResults, ProduceSender};
 pub use produced::Produced;

@@ -5,6 +5,7 @@
 //! responses to expect.
 
 use crate::bookmarks::CallBookmarks;
+use crate::client::Client;
 use crate::conditions::Conditions;
 use crate::error::Error;
 use crate::options::Options;
@@ -19,83 +20,97 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Streaming;
+
+/// How many requests of a stream belong to the client's span.
+const TRACED_REQUESTS_MAX: u32 = 100;
 
 /// Sends the requests of a produce stream.
 #[derive(Debug)]
 pub struct ProduceSender {
     requests: mpsc::Sender<ProduceRequest>,
-    /// One permit for each request sent, in order: [`ProduceResults`] returns a result for each.
-    sent: mpsc::UnboundedSender<OwnedSemaphorePermit>,
-    /// Has a permit for each request that may be in flight. Closed when the stream has failed.
-    window: Arc<Semaphore>,
+    /// Has a permit for each further request that may be in flight. Closed when the stream has failed.
+    free_permits: Arc<Semaphore>,
+    /// The permit of each request sent, in order.
+    sent_permits: mpsc::UnboundedSender<OwnedSemaphorePermit>,
     /// See [`Options::continue_on_error`].
     continue_on_error: bool,
     compression: Compression,
     target: Target,
     /// The bookmarks from before the stream. Each request has them, because the stream may continue after a refusal.
     bookmarks: Vec<Bookmark>,
-    /// The parent span, and the number of further requests to trace in it.
-    trace: Option<(Context, u32)>,
+    parent_span: Option<Context>,
+    traced_requests_left: u32,
 }
-
-/// How many requests of a stream belong to the client's span.
-const TRACED_REQUESTS_MAX: u32 = 100;
 
 /// The results of a produce stream: one for each request, in the same order.
 #[derive(Debug)]
 pub struct ProduceResults {
-    /// The address of the node.
-    address: Arc<str>,
+    node_address: Arc<str>,
     responses: Streaming<ProduceResponse>,
     bookmarks: CallBookmarks,
-    sent: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
-    window: Arc<Semaphore>,
+    free_permits: Arc<Semaphore>,
+    sent_permits: mpsc::UnboundedReceiver<OwnedSemaphorePermit>,
     response_timeout: Duration,
-    /// The request whose response is next, and the deadline of the response.
-    awaited_request: Option<(OwnedSemaphorePermit, clock::Instant)>,
-    /// A message that arrived before the request that it belongs to was read from `sent`.
-    early_message: Option<StreamMessage>,
-    /// Why no further response can come.
+    /// Kept here, so that a cancelled [`ProduceResults::next`] loses neither the request nor its deadline.
+    awaited_request: Option<AwaitedRequest>,
+    /// What arrived for the awaited request before its permit did.
+    early_response: Option<Result<ProduceResponse, Error>>,
+    /// Once the stream has failed, the result of all remaining requests.
     stream_error: Option<Error>,
     /// Why the stream ended while no request was outstanding.
-    ended_idle: Option<Error>,
+    idle_error: Option<Error>,
 }
 
-type StreamMessage = Result<Option<ProduceResponse>, Status>;
+/// The request whose response is next.
+#[derive(Debug)]
+struct AwaitedRequest {
+    _permit: OwnedSemaphorePermit,
+    deadline: clock::Instant,
+}
 
-/// Opens a stream. `call` gives the requests to the transport, and returns the responses.
-pub(crate) async fn open<F: Future<Output = Result<Streaming<ProduceResponse>, Error>>>(
-    address: Arc<str>,
-    options: &Options,
-    target: Target,
-    trace: Option<Context>,
-    bookmarks: CallBookmarks,
-    call: impl FnOnce(ReceiverStream<ProduceRequest>) -> F,
-) -> Result<(ProduceSender, ProduceResults), Error> {
-    let in_flight_max = u32::try_from(options.in_flight_max.max(1)).unwrap_or(u32::MAX);
-    // The channel has space for all requests in flight, so that the transport can write several to the socket at once.
-    let (requests, request_receiver) = mpsc::channel(in_flight_max as usize);
-    let (sent, sent_in_order) = mpsc::unbounded_channel();
-    let window = Arc::new(Semaphore::new(in_flight_max as usize));
-    let Options { response_timeout, continue_on_error, compression, .. } = *options;
+impl Client {
+    /// Opens a stream of produce requests, which need not wait for each other's responses. Drop the sender after the
+    /// last request; the results then end after the last response.
+    pub async fn produce_stream(&self) -> Result<(ProduceSender, ProduceResults), Error> {
+        let Options { response_timeout, continue_on_error, compression, in_flight_max, .. } = self.options;
+        let in_flight_max = in_flight_max.clamp(1, u32::MAX as usize);
+        let bookmarks = self.call_bookmarks();
 
-    let results = ProduceResults {
-        address,
-        responses: call(ReceiverStream::new(request_receiver)).await?,
-        bookmarks,
-        sent: sent_in_order,
-        window: window.clone(),
-        response_timeout,
-        awaited_request: None,
-        early_message: None,
-        stream_error: None,
-        ended_idle: None,
-    };
+        // The channel has space for all requests in flight, so that the transport can write several at once.
+        let (requests, request_receiver) = mpsc::channel(in_flight_max);
+        let request = self.request(ReceiverStream::new(request_receiver))?;
+        let mut log = self.log.clone();
+        let call = self.watch_for_leader_hint(log.produce_stream(request));
+        let responses = self.with_timeout(response_timeout, call).await?;
 
-    let trace = trace.map(|span| (span, TRACED_REQUESTS_MAX));
-    let bookmarks = results.bookmarks.for_request();
-    Ok((ProduceSender { requests, sent, window, continue_on_error, compression, target, bookmarks, trace }, results))
+        let free_permits = Arc::new(Semaphore::new(in_flight_max));
+        let (permit_sender, permit_receiver) = mpsc::unbounded_channel();
+        let sender = ProduceSender {
+            requests,
+            free_permits: free_permits.clone(),
+            sent_permits: permit_sender,
+            continue_on_error,
+            compression,
+            target: self.target.clone(),
+            bookmarks: bookmarks.for_request(),
+            parent_span: self.trace.clone(),
+            traced_requests_left: TRACED_REQUESTS_MAX,
+        };
+        let results = ProduceResults {
+            node_address: self.address.clone(),
+            responses,
+            bookmarks,
+            free_permits,
+            sent_permits: permit_receiver,
+            response_timeout,
+            awaited_request: None,
+            early_response: None,
+            stream_error: None,
+            idle_error: None,
+        };
+        Ok((sender, results))
+    }
 }
 
 impl ProduceSender {
@@ -129,28 +144,29 @@ impl ProduceSender {
         let mut request =
             ProduceRequest { errors_in_answers: self.continue_on_error, ..self.target.apply_to_produce(request) };
         request.bookmarks.clone_from(&self.bookmarks);
-        if let Some((span, left)) = &mut self.trace
-            && *left > 0
+        if let Some(span) = &self.parent_span
+            && self.traced_requests_left > 0
         {
             request.traceparent = span.traceparent();
             request.tracestate = span.tracestate().to_owned();
-            *left -= 1;
+            self.traced_requests_left -= 1;
         }
         let request = checked_request(request)?;
 
-        let permit = self.window.clone().acquire_owned().await.map_err(|_| Error::StreamEnded)?;
+        let permit = self.free_permits.clone().acquire_owned().await.map_err(|_| Error::StreamEnded)?;
         let slot = self.requests.reserve().await.map_err(|_| Error::StreamEnded)?;
 
         // The permit goes first, so that a response never comes before its permit. The send fails if the results were
         // dropped: then no caller waits for this one.
-        _ = self.sent.send(permit);
+        _ = self.sent_permits.send(permit);
         slot.send(request);
         Ok(())
     }
 
     /// The next request belongs to `span`.
     pub(crate) fn set_next_span(&mut self, span: Context) {
-        self.trace = Some((span, 1));
+        self.parent_span = Some(span);
+        self.traced_requests_left = 1;
     }
 }
 
@@ -162,77 +178,80 @@ impl ProduceResults {
     /// outcome of the remaining requests is unknown ([`Error::outcome`]).
     pub async fn next(&mut self) -> Option<Result<Produced, Error>> {
         let deadline = match &self.awaited_request {
-            Some((_, deadline)) => *deadline,
+            Some(request) => request.deadline,
             None => {
                 let permit = self.next_request().await?;
                 let deadline = clock::now() + self.response_timeout;
-                self.awaited_request = Some((permit, deadline));
+                self.awaited_request = Some(AwaitedRequest { _permit: permit, deadline });
                 deadline
             }
         };
 
         let result = self.receive(deadline).await;
         self.awaited_request = None;
-        Some(result.map_err(|error| error.at_node(&self.address)))
+        Some(result.map_err(|error| error.at_node(&self.node_address)))
     }
 
     /// Why the stream ended, if it ended while no request was outstanding. The sender accepts no more requests. A
     /// request that was sent at the same moment still gets a result.
     pub fn take_ended_idle(&mut self) -> Option<Error> {
-        self.ended_idle.take()
+        self.idle_error.take()
     }
 
     /// Waits for the next request. Also listens to the stream, because an idle sender would not notice that the node
     /// is gone.
     async fn next_request(&mut self) -> Option<OwnedSemaphorePermit> {
-        if self.stream_error.is_some() || self.early_message.is_some() {
-            return self.sent.recv().await;
+        if self.stream_error.is_some() {
+            return self.sent_permits.recv().await;
         }
 
-        seedlog_runtime::select! {
-            permit = self.sent.recv() => return permit,
-            received = self.responses.message() => self.early_message = Some(received),
-        }
-        // A request was sent at the same moment: the message is its response.
-        if let Ok(permit) = self.sent.try_recv() {
+        let received = seedlog_runtime::select! {
+            permit = self.sent_permits.recv() => return permit,
+            received = next_response(&mut self.responses) => received,
+        };
+        // A request was sent at the same moment: this is its response.
+        if let Ok(permit) = self.sent_permits.try_recv() {
+            self.early_response = Some(received);
             return Some(permit);
         }
 
-        let why = match self.early_message.take() {
-            Some(Ok(Some(_))) => Error::BadResponse { what: "a response without a request" },
-            Some(Err(status)) => Error::from(status).at_node(&self.address),
-            Some(Ok(None)) | None => Error::StreamBroken { why: "the node closed the stream".to_owned() },
+        let error = match received {
+            Ok(_) => Error::BadResponse { what: "a response without a request" },
+            Err(error) => error.at_node(&self.node_address),
         };
-        self.window.close();
-        self.stream_error = Some(Error::StreamBroken { why: why.to_string() });
-        self.ended_idle = Some(why);
+        self.free_permits.close();
+        self.stream_error = Some(Error::StreamBroken { why: error.to_string() });
+        self.idle_error = Some(error);
         None
     }
 
+    /// Waits for the result of the awaited request.
     async fn receive(&mut self, deadline: clock::Instant) -> Result<Produced, Error> {
         if let Some(stream_error) = &self.stream_error {
             return Err(stream_error.clone());
         }
 
-        let received = match self.early_message.take() {
-            Some(early_message) => Ok(early_message),
-            None => clock::timeout(deadline - clock::now(), self.responses.message()).await,
+        let received = match self.early_response.take() {
+            Some(received) => received,
+            None => match clock::timeout(deadline - clock::now(), next_response(&mut self.responses)).await {
+                Ok(received) => received,
+                Err(_) => Err(Error::Deadline { after: self.response_timeout }),
+            },
         };
         let error = match received {
-            Ok(Ok(Some(response))) => {
+            Ok(response) => {
                 self.bookmarks.note_response(response.bookmark);
                 return result_of_response(wire(response)?);
             }
-            Ok(Ok(None)) => Error::StreamBroken { why: "the node closed the stream".to_owned() },
-            // The node sends the error after the responses to earlier requests, so it belongs to this request.
-            Ok(Err(status)) => match Error::from(status) {
-                error @ Error::Server(_) => error,
-                error => Error::StreamBroken { why: error.to_string() },
-            },
-            Err(_) => Error::Deadline { after: self.response_timeout },
+            // An error of the transport does not show whether the node has handled this request.
+            Err(error @ (Error::Status { .. } | Error::ConnectionBroken)) => {
+                Error::StreamBroken { why: error.to_string() }
+            }
+            // A node sends its error after the responses to earlier requests, so it belongs to this request.
+            Err(error) => error,
         };
 
-        self.window.close();
+        self.free_permits.close();
         // The error says nothing about later requests, which may already have reached the node.
         self.stream_error = Some(match &error {
             Error::Server(refused) => Error::StreamBroken { why: format!("an earlier request failed: {refused}") },
@@ -242,9 +261,14 @@ impl ProduceResults {
     }
 }
 
+/// Reads the next response. The end of the stream is an error.
+async fn next_response(responses: &mut Streaming<ProduceResponse>) -> Result<ProduceResponse, Error> {
+    responses.message().await?.ok_or_else(|| Error::StreamBroken { why: "the node closed the stream".to_owned() })
+}
+
 impl Drop for ProduceResults {
     /// Ends the sender, which would otherwise wait forever for a permit.
     fn drop(&mut self) {
-        self.window.close();
+        self.free_permits.close();
     }
 }

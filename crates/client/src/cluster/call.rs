@@ -32,7 +32,7 @@ impl CallKind {
 }
 
 impl Cluster {
-    /// [`Cluster::call_for`] a call that names no topic.
+    /// Like [`Cluster::call_for`], for a call that names no topic.
     pub(super) async fn call<T, F>(&self, kind: CallKind, attempt: impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,

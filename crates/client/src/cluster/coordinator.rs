@@ -17,6 +17,14 @@ pub(crate) struct CoordinatorClient {
     cached_connection: Option<(String, Connection)>,
 }
 
+/// When the coordinator responds to a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Responds {
+    AtOnce,
+    /// JoinGroup and SyncGroup. Such a request is sent again after each timeout, without a limit.
+    AfterOtherMembers,
+}
+
 impl CoordinatorClient {
     pub fn new(cluster: Cluster, session_timeout: Duration) -> CoordinatorClient {
         CoordinatorClient {
@@ -29,15 +37,12 @@ impl CoordinatorClient {
     /// Sends `request` until the response has no retriable error code. Returns that response, and the time at which its
     /// request was sent. `error_of` extracts the error code and the reason, if any, from a response.
     ///
-    /// Set `waits_for_members` for JoinGroup and SyncGroup, which block until other members act. Such a request is sent
-    /// again after each timeout, without a limit.
-    ///
     /// # Errors
     /// If no leader has responded within the call timeout, or if the login is refused.
     pub async fn call<R: Request>(
         &mut self,
         request: &R,
-        waits_for_members: bool,
+        responds: Responds,
         error_of: impl Fn(&R::Response) -> (ErrorCode, &str),
     ) -> Result<(R::Response, clock::Instant), Error> {
         let call_timeout = self.cluster.options.call_timeout;
@@ -59,7 +64,7 @@ impl CoordinatorClient {
                         }
                         Ok(Err(_)) => Error::ConnectionBroken,
                         // The node may just be waiting for other members. Reconnecting shows whether it is alive.
-                        Err(_) if waits_for_members => {
+                        Err(_) if responds == Responds::AfterOtherMembers => {
                             retries = CallRetries::new(call_timeout);
                             self.cluster.resolver.request_refresh();
                             continue;

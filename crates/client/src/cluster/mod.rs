@@ -20,7 +20,7 @@ mod topic;
 mod topic_tail;
 mod view;
 
-pub(crate) use coordinator::CoordinatorClient;
+pub(crate) use coordinator::{CoordinatorClient, Responds};
 pub use options::{ClusterOptions, ProducerOptions, Resume};
 pub use partition::PartitionClient;
 pub use pipeline::Delivered;

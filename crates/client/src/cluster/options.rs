@@ -84,7 +84,7 @@ impl Default for ProducerOptions {
 ///
 /// The log compares sequences, not contents. So **each run must send the same records to the same partitions**, and a
 /// record without a key must name its partition if there are several. Store the topic id, too: see
-/// [`Cluster::topic_id`](super::Cluster::topic_id).
+/// [`TopicClient::topic_id`](super::TopicClient::topic_id).
 ///
 /// The batches of two runs may differ, and those of an earlier run may arrive late. If the log has a record and no
 /// longer knows its offset, the result is [`ApiError::SequenceTooOld`](crate::ApiError::SequenceTooOld), and the

@@ -2,9 +2,10 @@
 
 use super::call::CallKind;
 use super::{ClusterTail, Delivered, Producer, ProducerOptions, TopicClient};
-use crate::client::{Client, Fetch, Page, Start};
+use crate::client::Client;
 use crate::conditions::Conditions;
 use crate::error::Error;
+use crate::fetch::{Fetch, Page, Start};
 use crate::produced::Produced;
 use crate::tail::FetchedBatches;
 use seedlog_api::ApiError;

@@ -170,7 +170,11 @@ impl Pipeline {
         let round_robin = self.unsent.range(self.next_partition..).chain(self.unsent.range(..self.next_partition));
         let partition = round_robin.copied().find(|partition| self.may_send(*partition, resends_only))?;
         self.next_partition = partition + 1;
+        Some(self.start_sending(partition, id))
+    }
 
+    /// Marks the first unsent batch of the partition as in flight, and returns its request.
+    fn start_sending(&mut self, partition: u32, id: u64) -> BatchRequest {
         let queue = &mut self.queues[partition as usize];
         let records_in_flight: u32 = queue.batches.range(..queue.sent_count).map(|batch| batch.count()).sum();
         let records_before = queue.written + u64::from(records_in_flight);
@@ -193,12 +197,7 @@ impl Pipeline {
             is_sticky: batch.is_sticky,
         });
         queue.sent_count += 1;
-        Some(BatchRequest {
-            partition,
-            records: batch.records.clone(),
-            conditions,
-            trace: batch.trace.as_deref().cloned(),
-        })
+        BatchRequest { partition, records: batch.records.clone(), conditions, trace: batch.trace.as_deref().cloned() }
     }
 
     /// Whether the first unsent batch of the partition may be sent now.
@@ -274,6 +273,7 @@ impl Pipeline {
 
     /// Updates the state that is derived from the queues, after they have dropped or renumbered batches.
     fn update_derived_state(&mut self) {
+        // All queues move to a new id, except those whose first batch the log may have under the old one.
         let is_id_spent = self.id.is_some() && self.queues.iter().any(|queue| queue.spent_id == self.id);
         if is_id_spent {
             self.id = None;
@@ -306,7 +306,7 @@ impl Pipeline {
             self.end(error);
         } else if self.options.continue_on_error {
             if !error.is_transient() {
-                self.fail_overdue(|_| true, error);
+                self.fail_queued(error);
             }
         } else if is_late || !error.is_transient() {
             self.end(error);
@@ -334,7 +334,7 @@ impl Pipeline {
         for queue in &mut self.queues {
             queue.end(why, self.options.resume.is_some(), &mut self.results);
         }
-        self.fail_overdue(|_| true, why);
+        self.fail_queued(why);
     }
 
     /// Whether each record has its own deadline.
@@ -347,6 +347,11 @@ impl Pipeline {
         if self.has_record_deadlines() {
             self.fail_overdue(|deadline| deadline <= now, last_error);
         }
+    }
+
+    /// Fails all records that are not in flight.
+    fn fail_queued(&mut self, error: &Error) {
+        self.fail_overdue(|_| true, error);
     }
 
     fn fail_overdue(&mut self, is_overdue: impl Fn(Instant) -> bool, last_error: &Error) {

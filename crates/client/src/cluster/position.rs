@@ -5,8 +5,8 @@
 //! first record exists. Otherwise a later read would silently skip the records that were appended and trimmed in the
 //! meantime.
 
-use crate::client::Start;
 use crate::error::Error;
+use crate::fetch::Start;
 use crate::tail::FetchedBatches;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{Partition, Record};

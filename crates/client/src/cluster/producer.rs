@@ -50,7 +50,7 @@ const REQUEST_OVERHEAD_BYTES: usize = 2048;
 /// # let address = node.rpc_addr().to_string();
 /// use seedlog_client::{Cluster, ProducerOptions, Record};
 ///
-/// let producer = Cluster::connect([&address])?.producer(ProducerOptions::default());
+/// let producer = Cluster::connect([&address])?.topic("default").producer(ProducerOptions::default());
 /// let mut deliveries = Vec::new();
 /// for number in 0..1000 {
 ///     let record = Record { value: number.to_string().into(), ..Record::default() };

@@ -13,6 +13,7 @@ use crate::target::Target;
 use crate::topics::require_topic;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_trace::Context;
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -45,6 +46,24 @@ impl ProducerState {
                 return false;
             }
             self.work_available.notified().await;
+        }
+    }
+
+    /// Fails the queued records at their deadlines. Batches in flight are covered by the response timeout.
+    async fn enforce_delivery_timeout(&self, last_error: &Error) -> Infallible {
+        if !self.pipeline().has_record_deadlines() {
+            std::future::pending::<()>().await;
+        }
+        loop {
+            let deadline = self.pipeline().next_deadline();
+            match deadline {
+                Some(deadline) => clock::sleep_until(deadline).await,
+                // A record that comes later has a later deadline.
+                None => clock::sleep(self.options.delivery_timeout).await,
+            }
+            self.pipeline().expire(clock::now(), last_error);
+            // The expired record may have been the last one.
+            self.work_available.notify_one();
         }
     }
 }
@@ -177,28 +196,10 @@ impl SenderTask {
             Err(results.take_ended_idle().unwrap_or(Error::StreamEnded))
         };
 
-        // Enforce the delivery timeout of queued records. Batches in flight are covered by the response timeout.
-        let expiring = async {
-            if !shared.pipeline().has_record_deadlines() {
-                std::future::pending::<()>().await;
-            }
-            loop {
-                let deadline = shared.pipeline().next_deadline();
-                match deadline {
-                    Some(deadline) => clock::sleep_until(deadline).await,
-                    // A record that comes later has a later deadline.
-                    None => clock::sleep(shared.options.delivery_timeout).await,
-                }
-                shared.pipeline().expire(clock::now(), last_error);
-                // The expired record may have been the last one.
-                shared.work_available.notify_one();
-            }
-        };
-
         seedlog_runtime::select! {
             result = self.send_batches(address, sender) => result,
             result = receiving => result,
-            never = expiring => never,
+            never = shared.enforce_delivery_timeout(last_error) => match never {},
         }
     }
 
@@ -210,12 +211,13 @@ impl SenderTask {
         // streams open slowly would make no progress.
         let mut has_waited = false;
         loop {
-            let is_best = self.resolver.preferred_write_address().is_none_or(|best| best == address);
+            let is_preferred_node = self.resolver.preferred_write_address().is_none_or(|best| best == address);
             let next = {
                 let mut pipeline = shared.pipeline();
                 let is_done = shared.closed.load(Ordering::Acquire) && pipeline.is_empty();
                 let needs_description = self.needs_description(&pipeline);
-                let must_close = !is_best || is_done || pipeline.needs_id();
+                let must_close = !is_preferred_node || is_done || pipeline.needs_id();
+                // A stream that is about to close takes no new batches, so that it becomes idle.
                 let resends_only = must_close || (needs_description && has_waited);
 
                 let next = pipeline.next_batch(resends_only);

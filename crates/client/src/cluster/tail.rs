@@ -1,10 +1,12 @@
 //! [`ClusterTail`]: reads one partition as a stream, and fails over to another node when the stream breaks or stalls.
 
 use super::position::TailPosition;
+use super::resolver::ChosenNode;
 use super::retries::CallRetries;
 use super::{Cluster, PartitionClient};
-use crate::client::{Client, Fetch, Start};
+use crate::client::Client;
 use crate::error::Error;
+use crate::fetch::{Fetch, Start};
 use crate::tail::{RecordBuffer, Tail};
 use seedlog_api::v1::Record;
 use seedlog_runtime::buggify;
@@ -23,10 +25,10 @@ use std::time::Duration;
 /// # let address = node.rpc_addr().to_string();
 /// use seedlog_client::{Cluster, Record, Start};
 ///
-/// let cluster = Cluster::connect([&address])?;
-/// let mut tail = cluster.tail(Start::Earliest);
+/// let log = Cluster::connect([&address])?.topic("default").only_partition();
+/// let mut tail = log.tail(Start::Earliest);
 /// for value in ["one", "two"] {
-///     cluster.produce(Record { value: value.into(), ..Record::default() }).await?;
+///     log.produce(Record { value: value.into(), ..Record::default() }).await?;
 ///     assert_eq!(tail.next().await?.value, value);
 /// }
 /// # node.shutdown().await;
@@ -85,6 +87,7 @@ impl ClusterTail {
             }
             let Some(record) = next else { continue };
 
+            // The record stays unread. The stream has already passed it, so the next call opens a new one.
             if record.offset >= end {
                 self.position.note_gap_before(record.offset);
                 self.position.move_to(record.offset);
@@ -144,6 +147,7 @@ impl ClusterTail {
         self.partition.topic.target.topic_id.or(self.partition.topic.target.is_default().then_some(0))
     }
 
+    /// Waits for a record from one node. `None` if the tail has only moved past a gap.
     async fn try_next(&mut self, retries: &mut CallRetries) -> Result<Option<Record>, Error> {
         loop {
             let stream = self.take_or_open_stream(retries).await?;
@@ -184,6 +188,7 @@ impl ClusterTail {
             return Ok(stream);
         }
 
+        // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
         self.position.rewind();
         if self.topic_id().is_none() {
             self.partition.topic.target.topic_id = Some(Box::pin(self.partition.topic.info()).await?.id);
@@ -193,23 +198,17 @@ impl ClusterTail {
             self.position.move_to(end);
         }
 
-        let picked = Box::pin(self.cluster().resolver.pick_for_read(retries.deadline)).await?;
-        // Rare futures are boxed, so that the future of `next` stays small: it is moved for each record.
-        let client = self.cluster().configure_client(picked.client, &self.partition.topic.target);
+        let ChosenNode { address, client } = Box::pin(self.cluster().resolver.pick_for_read(retries.deadline)).await?;
+        let client = self.cluster().configure_client(client, &self.partition.topic.target);
         let opening = Box::pin(open_stream(client, &mut self.position));
         match retries.with_timeout(opening).await {
             Ok(responses) => {
-                self.cluster().resolver.note_success(&picked.address);
-                Ok(NodeStream {
-                    address: picked.address,
-                    responses,
-                    received: RecordBuffer::default(),
-                    idle_since: None,
-                })
+                self.cluster().resolver.note_success(&address);
+                Ok(NodeStream { address, responses, received: RecordBuffer::default(), idle_since: None })
             }
             Err(error) => {
                 if error.is_transient() {
-                    self.cluster().resolver.note_failure(&picked.address);
+                    self.cluster().resolver.note_failure(&address);
                 }
                 Err(error)
             }

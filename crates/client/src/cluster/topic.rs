@@ -3,10 +3,11 @@
 use super::call::CallKind;
 use super::{Cluster, ClusterOptions, Delivered, PartitionClient, Producer, ProducerOptions, TopicTail};
 use crate::bookmarks::Bookmarks;
-use crate::client::{Client, Start};
+use crate::client::Client;
 use crate::conditions::Conditions;
 use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
+use crate::fetch::Start;
 use crate::produced::Produced;
 use crate::target::Target;
 use seedlog_api::v1::{

@@ -8,8 +8,8 @@
 
 use super::position::TailPosition;
 use super::{PartitionClient, TopicClient};
-use crate::client::{Fetch, Start};
 use crate::error::Error;
+use crate::fetch::{Fetch, Start};
 use crate::tail::{FetchedBatches, RecordBuffer};
 use seedlog_api::v1::{Partition, Record, Topic};
 use seedlog_runtime::Task;
@@ -48,15 +48,15 @@ pub struct TopicTail {
     cursors: BTreeMap<u32, PartitionCursor>,
     /// The partitions that wait for their next read, oldest first.
     read_queue: VecDeque<u32>,
-    /// The reads in progress, each with its partition, oldest first.
-    reads: VecDeque<(u32, Task<ReadResult>)>,
+    /// The reads in progress, oldest first.
+    reads: VecDeque<RunningRead>,
     describe_task: Option<Task<Result<Topic, Error>>>,
     is_described: bool,
     /// Whether the tail reads only the partitions that [`TopicTail::seek`] has added, as for a group member.
     is_selective: bool,
     /// The response from which the next records come, and its partition.
     received: RecordBuffer,
-    current_partition: u32,
+    received_partition: u32,
 }
 
 /// What the tail has found at its position.
@@ -69,17 +69,22 @@ pub(crate) enum TailItem {
     },
 }
 
+struct RunningRead {
+    partition: u32,
+    task: Task<ReadResult>,
+}
+
 type ReadResult = Result<FetchedBatches, Error>;
 
 /// The state of one partition.
 struct PartitionCursor {
     position: TailPosition,
     /// The caller has named the offset, and only a read can tell whether the partition has it.
-    is_unchecked: bool,
+    is_offset_unchecked: bool,
     /// The first offset of the partition when the tail learnt of it.
-    first: u64,
+    first_offset: u64,
     /// The end of the partition in the last description.
-    end: u64,
+    stable_end: u64,
     /// The partition is in `read_queue` or in `reads`.
     is_scheduled: bool,
 }
@@ -87,19 +92,25 @@ struct PartitionCursor {
 impl PartitionCursor {
     fn at(offset: u64) -> PartitionCursor {
         let position = TailPosition::new(Start::Offset(offset));
-        PartitionCursor { position, is_unchecked: true, first: 0, end: 0, is_scheduled: false }
+        PartitionCursor { position, is_offset_unchecked: true, first_offset: 0, stable_end: 0, is_scheduled: false }
     }
 
     fn from_description(mut position: TailPosition, partition: &Partition) -> PartitionCursor {
         position.note_description(partition);
-        let end = partition.stable_end();
-        let is_unchecked = position.offset().is_some_and(|offset| offset > end);
-        PartitionCursor { position, is_unchecked, first: partition.first_offset, end, is_scheduled: false }
+        let stable_end = partition.stable_end();
+        let is_offset_unchecked = position.offset().is_some_and(|offset| offset > stable_end);
+        PartitionCursor {
+            position,
+            is_offset_unchecked,
+            first_offset: partition.first_offset,
+            stable_end,
+            is_scheduled: false,
+        }
     }
 
     /// Whether a read would return records or an error without waiting.
     fn needs_read(&self) -> bool {
-        self.is_unchecked || self.position.read_from().offset().is_none_or(|offset| offset < self.end)
+        self.is_offset_unchecked || self.position.read_from().offset().is_none_or(|offset| offset < self.stable_end)
     }
 }
 
@@ -115,11 +126,11 @@ impl TopicTail {
             is_described: false,
             is_selective: false,
             received: RecordBuffer::default(),
-            current_partition: 0,
+            received_partition: 0,
         }
     }
 
-    /// A tail without partitions. [`TopicTail::seek`] adds one. `cluster` must have the id of its topic.
+    /// A tail without partitions. [`TopicTail::seek`] adds one. `topic` must have its id.
     pub(crate) fn selective(topic: TopicClient) -> TopicTail {
         TopicTail { is_described: true, is_selective: true, ..TopicTail::new(topic, Start::Earliest) }
     }
@@ -141,15 +152,15 @@ impl TopicTail {
     pub(crate) async fn next_item(&mut self) -> Result<TailItem, TailError> {
         loop {
             while let Some(record) = self.received.pop() {
-                let record = record.map_err(|error| TailError { partition: Some(self.current_partition), error })?;
-                if self.cursor(self.current_partition).position.advance(&record) {
+                let record = record.map_err(|error| TailError { partition: Some(self.received_partition), error })?;
+                if self.cursor(self.received_partition).position.advance(&record) {
                     return Ok(TailItem::Record(record));
                 }
             }
-            if let Some(end) =
-                self.cursors.get_mut(&self.current_partition).and_then(|cursor| cursor.position.skip_gap())
+            if let Some(cursor) = self.cursors.get_mut(&self.received_partition)
+                && let Some(end) = cursor.position.skip_gap()
             {
-                return Ok(TailItem::Gap { partition: self.current_partition, end });
+                return Ok(TailItem::Gap { partition: self.received_partition, end });
             }
 
             poll_fn(|context| self.poll_response(context)).await?;
@@ -164,7 +175,7 @@ impl TopicTail {
         let known_count = records.len();
         records.extend(received.take(count_max.saturating_sub(known_count)));
 
-        let position = &mut self.cursor(self.current_partition).position;
+        let position = &mut self.cursor(self.received_partition).position;
         for record in &records[known_count..] {
             position.advance(record);
         }
@@ -180,6 +191,7 @@ impl TopicTail {
     /// A selective tail no longer reads the partition.
     pub(crate) fn forget(&mut self, partition: u32) {
         self.remove_cursor(partition);
+        // The tail has just changed to long polls, so idle partitions need reads, too.
         if self.cursors.len() == READS_MAX.get() {
             self.schedule_all_reads();
         }
@@ -189,9 +201,9 @@ impl TopicTail {
         let cursor = self.cursors.remove(&partition);
         if cursor.is_some() {
             self.read_queue.retain(|queued| *queued != partition);
-            self.reads.retain(|(read, _)| *read != partition);
+            self.reads.retain(|read| read.partition != partition);
         }
-        if self.current_partition == partition {
+        if self.received_partition == partition {
             self.received = RecordBuffer::default();
         }
     }
@@ -212,7 +224,7 @@ impl TopicTail {
     }
 
     fn cursor(&mut self, partition: u32) -> &mut PartitionCursor {
-        self.cursors.get_mut(&partition).expect("a removed place has no read and no records")
+        self.cursors.get_mut(&partition).expect("a removed partition has no read and no records")
     }
 
     fn uses_long_polls(&self) -> bool {
@@ -220,12 +232,10 @@ impl TopicTail {
     }
 
     fn schedule_all_reads(&mut self) {
-        self.cursors
-            .keys()
-            .copied()
-            .collect::<Vec<_>>()
-            .into_iter()
-            .for_each(|partition| self.schedule_read(partition));
+        let partitions: Vec<u32> = self.cursors.keys().copied().collect();
+        for partition in partitions {
+            self.schedule_read(partition);
+        }
     }
 
     /// Queues a read of the partition, if it needs one.
@@ -253,30 +263,30 @@ impl TopicTail {
             let client = self.topic.partition(partition);
             let start = self.cursors[&partition].position.read_from();
             let fetch = Fetch { start, records_max: options.tail_records_max, bytes_max: READ_BYTES, wait };
-            let first = self.cursors[&partition].first;
-            let reading = Task::spawn(async move {
+            let first = self.cursors[&partition].first_offset;
+            let task = Task::spawn(async move {
                 let read = client.fetch_batches(fetch, 0).await;
                 if let Some(end) = end_of_trimmed(&client, start, first, &read).await {
                     tracing::warn!(partition, "offsets {first}..{end} were deleted before this read");
                 }
                 read
             });
-            self.reads.push_back((partition, reading));
+            self.reads.push_back(RunningRead { partition, task });
         }
     }
 
     /// Handles the next description or the next response to a read.
     fn poll_response(&mut self, context: &mut Context<'_>) -> Poll<Result<(), TailError>> {
         self.begin_reads();
-        if !(self.is_selective && self.uses_long_polls())
-            && let Poll::Ready(topic) = self.poll_description(context)
-        {
+        // A description reveals new partitions and, without long polls, new records.
+        let needs_descriptions = !self.is_selective || !self.uses_long_polls();
+        if needs_descriptions && let Poll::Ready(described) = self.poll_description(context) {
             self.describe_task = None;
-            return Poll::Ready(
-                topic.map(|topic| self.apply_description(&topic)).map_err(|error| TailError { partition: None, error }),
-            );
+            let topic = described.map_err(|error| TailError { partition: None, error })?;
+            self.apply_description(&topic);
+            return Poll::Ready(Ok(()));
         }
-        for (index, (partition, task)) in self.reads.iter_mut().enumerate() {
+        for (index, RunningRead { partition, task }) in self.reads.iter_mut().enumerate() {
             let partition = *partition;
             let Poll::Ready(read) = Pin::new(task).poll(context) else { continue };
             self.reads.remove(index);
@@ -291,9 +301,9 @@ impl TopicTail {
         let pause = if self.uses_long_polls() { NEW_PARTITIONS_POLL_INTERVAL } else { NEW_RECORDS_POLL_INTERVAL };
         let describe_task = self.describe_task.get_or_insert_with(|| {
             let topic = self.topic.clone();
-            let pauses = self.is_described;
+            let is_first = !self.is_described;
             Task::spawn(async move {
-                if pauses {
+                if !is_first {
                     clock::sleep(pause).await;
                 }
                 topic.info().await
@@ -310,7 +320,7 @@ impl TopicTail {
             }
             let cursor =
                 self.cursors.entry(number).or_insert_with(|| PartitionCursor::from_description(self.start, partition));
-            cursor.end = partition.stable_end();
+            cursor.stable_end = partition.stable_end();
         }
         self.schedule_all_reads();
         // All records of a partition that is added later are new.
@@ -324,38 +334,38 @@ impl TopicTail {
         match read {
             Ok(fetched) => {
                 cursor.position.note_fetched(&fetched);
-                cursor.is_unchecked = false;
+                cursor.is_offset_unchecked = false;
                 self.received = RecordBuffer::new(fetched.batches);
-                self.current_partition = partition;
+                self.received_partition = partition;
             }
             Err(error) => {
                 let was_at_end = cursor.position.resolve_if_at_end(&error);
                 if !was_at_end {
                     return Err(error);
                 }
-                cursor.is_unchecked = false;
+                cursor.is_offset_unchecked = false;
             }
         }
         Ok(())
     }
 }
 
-/// Detects records that were trimmed between the description of a partition, when it began at `first`, and the first
-/// read from a symbolic start. Returns the end of the offsets that the tail may have missed.
+/// Detects a trim between the description of a partition, which began at `first` then, and the first read from
+/// [`Start::Earliest`] or [`Start::Time`]. Returns the end of the offsets that the tail may have missed.
 async fn end_of_trimmed(partition: &PartitionClient, start: Start, first: u64, read: &ReadResult) -> Option<u64> {
-    let began = match read {
+    let read_start = match read {
         Ok(fetched) => fetched.batches.first().map_or(fetched.next_offset, |it| it.first_offset + u64::from(it.skip)),
         Err(error) => error.out_of_range()?.start,
     };
-    if began <= first || matches!(start, Start::Offset(_) | Start::Latest) {
+    if read_start <= first || matches!(start, Start::Offset(_) | Start::Latest) {
         return None;
     }
 
     // Compaction also makes a read begin later, but it does not move the first offset.
-    let kept = partition.offsets().await.ok()?;
+    let first_now = partition.offsets().await.ok()?.start;
     // A record before a start time shows that the trim has deleted only older records.
-    let is_moved = if start == Start::Earliest { first < kept.start } else { began <= kept.start };
-    is_moved.then_some(began.min(kept.start))
+    let may_have_missed = if start == Start::Earliest { first < first_now } else { read_start <= first_now };
+    may_have_missed.then_some(read_start.min(first_now))
 }
 
 impl fmt::Debug for TopicTail {

@@ -6,8 +6,8 @@
 use super::options::Strategy;
 use super::progress::{ConsumerState, PartitionProgress, is_stale_member};
 use super::session::{GroupSession, SessionInterruption};
-use crate::client::{Fetch, Start};
 use crate::error::Error;
+use crate::fetch::{Fetch, Start};
 use seedlog_api::ApiError;
 use seedlog_api::v1::GroupPartition;
 use seedlog_runtime::{clock, select};
@@ -31,8 +31,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 pub enum AssignmentChange {
     /// A generation has begun, and has added these partitions.
     Assigned(Vec<AddedPartition>),
-    /// The consumer replies when it has recorded its processed offsets.
-    Revoke(Vec<u32>, oneshot::Sender<()>),
+    /// The consumer sends `done` when it has recorded its processed offsets, and no longer reads the partitions.
+    Revoke { partitions: Vec<u32>, done: oneshot::Sender<()> },
 }
 
 pub struct AddedPartition {
@@ -65,6 +65,7 @@ pub async fn run(
         loop {
             clock::sleep(commit_interval).await;
             let result = shared.commit_once().await.result;
+            // The heartbeats find out whether a stale member was removed, or only has to rejoin.
             if !is_stale_member(&result)
                 && let Err(error) = result
             {
@@ -156,17 +157,22 @@ impl MemberTask {
         let added: Vec<u32> = assigned.difference(&owned).copied().collect();
         let moved: Vec<u32> = owned.difference(&assigned).copied().collect();
         let start = self.session.options.start;
-        let starts = self.with_heartbeats(|| take_partitions(&shared, &added, start)).await?;
+        let taken = self.retry_with_heartbeats(|| take_partitions(&shared, &added, start)).await?;
         if assigned.is_empty() && moved.is_empty() {
             self.wait_for_another_reader().await?;
         }
-        let _ = self.changes.send(AssignmentChange::Assigned(starts));
+        let _ = self.changes.send(AssignmentChange::Assigned(taken));
 
+        // In a cooperative rebalance, the new owners get these partitions in the next generation.
         if !moved.is_empty() {
             self.release_partitions(moved).await?;
             return Err(SessionInterruption::Rebalance);
         }
+        self.stay_in_generation().await
+    }
 
+    /// Sends heartbeats, and watches for new partitions, until the generation ends.
+    async fn stay_in_generation(&mut self) -> Result<Infallible, SessionInterruption> {
         let mut checked_at = clock::now();
         loop {
             let mut result = self.heartbeat_after_pause().await;
@@ -194,7 +200,7 @@ impl MemberTask {
         // The time in which the cluster does not respond does not count.
         let mut waited = Duration::ZERO;
         loop {
-            let group = self.with_heartbeats(|| shared.topic.cluster.describe_group(&shared.group)).await?;
+            let group = self.retry_with_heartbeats(|| shared.topic.cluster.describe_group(&shared.group)).await?;
             let own = group.topics.iter().filter(|topic| topic.name == self.session.topic);
             if own.flat_map(|topic| &topic.partitions).any(|partition| !partition.member_id.is_empty()) {
                 return Ok(());
@@ -225,17 +231,17 @@ impl MemberTask {
     async fn release_partitions(&mut self, partitions: Vec<u32>) -> Result<(), SessionInterruption> {
         let shared = self.session.shared.clone();
         let changes = self.changes.clone();
-        let revoked = || async {
+        let revoke_and_commit = || async {
             revoke(&changes, partitions.clone()).await;
             shared.commit_once().await.result
         };
-        self.with_heartbeats(revoked).await?;
+        self.retry_with_heartbeats(revoke_and_commit).await?;
         shared.progress.send_modify(|progress| progress.partitions.retain(|number, _| !partitions.contains(number)));
         Ok(())
     }
 
     /// Retries `work` until it succeeds, and keeps the session meanwhile.
-    async fn with_heartbeats<T, F>(&mut self, work: impl Fn() -> F) -> Result<T, SessionInterruption>
+    async fn retry_with_heartbeats<T, F>(&mut self, work: impl Fn() -> F) -> Result<T, SessionInterruption>
     where
         F: Future<Output = Result<T, Error>>,
     {
@@ -270,7 +276,7 @@ impl MemberTask {
 async fn revoke(changes: &mpsc::UnboundedSender<AssignmentChange>, partitions: Vec<u32>) {
     let (done, revoked) = oneshot::channel();
     // These calls fail only if the consumer was dropped, which also ends this task.
-    let _ = changes.send(AssignmentChange::Revoke(partitions, done));
+    let _ = changes.send(AssignmentChange::Revoke { partitions, done });
     let _ = revoked.await;
 }
 
@@ -290,53 +296,54 @@ async fn take_partitions(shared: &ConsumerState, added: &[u32], start: Start) ->
     let is_new_group = partitions.iter().all(|described| described.offset.is_none());
     let start = if is_new_group { start } else { Start::Earliest };
     let mut reached = shared.progress.borrow().reached.clone();
+    // The group looks new, but this member has seen its offsets. Applying `start` again could skip records.
     let has_lost_offsets = start != Start::Earliest && !reached.is_empty();
 
-    let mut starts = Vec::new();
-    let mut positions = Vec::new();
-    let mut other_starts = Vec::new();
+    let mut taken = Vec::new();
+    let mut taken_progress = Vec::new();
+    let mut starts_for_other_members = Vec::new();
     for described in partitions {
         let GroupPartition { partition, offset: committed, first_offset, next_offset, .. } = described;
-        let processed = if has_lost_offsets {
-            reached.get(&partition).copied().unwrap_or(first_offset)
-        } else if let Some(committed) = committed {
-            committed
-        } else {
-            resolve_start(shared, partition, start, first_offset..described.stable_end()).await?
+        let stable_end = described.stable_end();
+        let start_offset = match committed {
+            _ if has_lost_offsets => reached.get(&partition).copied().unwrap_or(first_offset),
+            Some(committed) => committed,
+            None => resolve_start(shared, partition, start, first_offset..stable_end).await?,
         };
+        let reached_before = reached.insert(partition, start_offset);
 
-        let reached_before = reached.insert(partition, processed);
+        if added.binary_search(&partition).is_err() {
+            if start != Start::Earliest {
+                starts_for_other_members.push((partition, start_offset));
+            }
+            continue;
+        }
+
         // An existing group should read a partition that is new to it from offset 0.
         let expected_start = if is_new_group { reached_before } else { reached_before.or(Some(0)) };
-        if added.binary_search(&partition).is_ok() {
-            if let Some(expected_start) = expected_start
-                && expected_start < processed
-                && committed.is_none()
-            {
-                tracing::warn!(
-                    partition,
-                    "offsets {expected_start}..{processed} were deleted before the group read them"
-                );
-            }
-            let offsets = first_offset..next_offset;
-            starts.push(AddedPartition { partition, start: processed, offsets, stable_end: described.stable_end() });
-            positions.push((partition, PartitionProgress { processed, committed }));
-        } else if start != Start::Earliest {
-            other_starts.push((partition, processed));
+        if let Some(expected_start) = expected_start
+            && expected_start < start_offset
+            && committed.is_none()
+        {
+            tracing::warn!(
+                partition,
+                "offsets {expected_start}..{start_offset} were deleted before the group read them"
+            );
         }
+        taken.push(AddedPartition { partition, start: start_offset, offsets: first_offset..next_offset, stable_end });
+        taken_progress.push((partition, PartitionProgress { processed: start_offset, committed }));
     }
 
     shared.progress.send_modify(|progress| {
-        progress.partitions.extend(positions);
+        progress.partitions.extend(taken_progress);
         progress.reached = reached;
     });
 
     // A member without partitions only remembers the start, in case the group loses its offsets.
-    if added.is_empty() {
-        return Ok(starts);
+    if !added.is_empty() {
+        shared.commit_with(starts_for_other_members).await.result?;
     }
-    shared.commit_with(other_starts).await.result?;
-    Ok(starts)
+    Ok(taken)
 }
 
 /// The offset that `start` stands for in a partition with these `offsets`.

@@ -1,5 +1,8 @@
 //! [`Consumer`]: a member of a consumer group. It joins with the Kafka protocol, so it can share a group with Kafka
 //! clients. It reads and commits over gRPC.
+//!
+//! A background task (`member.rs`) keeps the membership, and tells the consumer which partitions to read. The consumer
+//! reads them, and records the processed offsets in the state that both share (`progress.rs`).
 
 mod assign;
 mod member;
@@ -59,21 +62,32 @@ use tokio::sync::mpsc;
 pub struct Consumer {
     shared: Arc<ConsumerState>,
     session_timeout: Duration,
-    /// The background task (`member.rs`), or the error with which it has ended.
-    task: Result<Task<Error>, Error>,
-    changes: mpsc::UnboundedReceiver<AssignmentChange>,
+    task: BackgroundTask,
+    assignment_changes: mpsc::UnboundedReceiver<AssignmentChange>,
     /// The task's last transient error.
     transient_errors: mpsc::Receiver<Error>,
     tail: TopicTail,
     /// The assigned partitions, each with the offset that [`Consumer::is_at_end`] waits for: its end when it was
     /// assigned, or when the consumer last skipped a gap in it.
-    ends: BTreeMap<u32, u64>,
+    end_offsets: BTreeMap<u32, u64>,
     /// The errors for committed offsets that were past the end of their partitions.
     past_end_errors: Vec<TailError>,
     /// The member has its partitions, and knows of no rebalance that takes them.
     is_assigned: bool,
-    /// The partition of the last poll, and the offset after its records.
-    delivered: Option<(u32, u64)>,
+    /// The next poll or commit marks the records before this position as processed.
+    last_poll_end: Option<ReadPosition>,
+}
+
+enum BackgroundTask {
+    /// The task ends only with a permanent error.
+    Running(Task<Error>),
+    Failed(Error),
+}
+
+#[derive(Clone, Copy)]
+struct ReadPosition {
+    partition: u32,
+    next_offset: u64,
 }
 
 impl Consumer {
@@ -90,21 +104,21 @@ impl Consumer {
         let coordinator = CoordinatorClient::new(topic.cluster.clone(), session_timeout);
         let session =
             GroupSession { shared: shared.clone(), topic: topic_name, options, coordinator, assignment_inputs: None };
-        let (change_sender, changes) = mpsc::unbounded_channel();
+        let (change_sender, assignment_changes) = mpsc::unbounded_channel();
         let (error_sender, transient_errors) = mpsc::channel(1);
         let task = Task::spawn(member::run(session, change_sender, error_sender));
 
         Consumer {
             shared,
             session_timeout,
-            task: Ok(task),
-            changes,
+            task: BackgroundTask::Running(task),
+            assignment_changes,
             transient_errors,
             tail: TopicTail::selective(topic),
-            ends: BTreeMap::new(),
+            end_offsets: BTreeMap::new(),
             past_end_errors: Vec::new(),
             is_assigned: false,
-            delivered: None,
+            last_poll_end: None,
         }
     }
 
@@ -118,68 +132,74 @@ impl Consumer {
     /// The next poll continues at the nearest offset. After an error that [`Error::is_transient`], the caller may poll
     /// again.
     pub async fn poll(&mut self, records_max: usize) -> Result<Vec<Record>, TailError> {
-        self.note_processed();
-        if let Some(failed) = self.past_end_errors.pop() {
-            self.seek_to_valid_offset(&failed);
-            return Err(failed);
+        self.mark_last_poll_processed();
+        if let Some(error) = self.past_end_errors.pop() {
+            self.seek_to_valid_offset(&error);
+            return Err(error);
         }
 
-        let failed = |error| TailError { partition: None, error };
         let mut session_end = self.shared.session_end.subscribe();
         loop {
-            let task = self.task.as_mut().map_err(|error| failed(error.clone()))?;
-            let has_session = session_end.borrow_and_update().is_some_and(|end| clock::now() < end);
+            let task = match &mut self.task {
+                BackgroundTask::Running(task) => task,
+                BackgroundTask::Failed(error) => return Err(TailError { partition: None, error: error.clone() }),
+            };
+            // Without a session, another member may own the partitions, so the consumer must not deliver records.
+            let has_session = is_session_alive(*session_end.borrow_and_update());
             let item = select! {
                 error = task => {
-                    self.task = Err(error);
+                    self.task = BackgroundTask::Failed(error);
                     continue;
                 }
-                Some(change) = self.changes.recv() => {
-                    self.apply(change);
+                Some(change) = self.assignment_changes.recv() => {
+                    self.apply_assignment_change(change);
                     return Ok(Vec::new());
                 }
-                Some(error) = self.transient_errors.recv() => return Err(failed(error)),
+                Some(error) = self.transient_errors.recv() => return Err(TailError { partition: None, error }),
                 item = self.tail.next_item(), if has_session => {
-                    item.inspect_err(|failed| self.seek_to_valid_offset(failed))?
+                    item.inspect_err(|error| self.seek_to_valid_offset(error))?
                 }
                 _ = session_end.changed(), if !has_session => continue,
             };
-            let first = match item {
-                TailItem::Record(first) => first,
+
+            match item {
                 TailItem::Gap { partition, end } => {
-                    self.extend_end(partition);
-                    self.delivered = Some((partition, end));
+                    self.extend_end_offset(partition);
+                    self.last_poll_end = Some(ReadPosition { partition, next_offset: end });
                     return Ok(Vec::new());
                 }
-            };
-            self.extend_end(first.partition);
-
-            // The process may have been paused during the wait.
-            if session_end.borrow().is_none_or(|end| clock::now() >= end) {
-                self.tail.seek(first.partition, first.offset);
-                continue;
+                TailItem::Record(record) => {
+                    self.extend_end_offset(record.partition);
+                    // The session may have expired during the wait, for example if the process was paused.
+                    if is_session_alive(*session_end.borrow()) {
+                        return Ok(self.deliver_from(record, records_max));
+                    }
+                    self.tail.seek(record.partition, record.offset);
+                }
             }
-
-            let mut records = vec![first];
-            self.tail.add_received(&mut records, records_max);
-            let last = records.last().expect("there is a first one");
-            self.extend_end(last.partition);
-            self.delivered = Some((last.partition, last.offset + 1));
-            return Ok(records);
         }
+    }
+
+    /// Returns `first` and the records that were received with it, up to `records_max` in total.
+    fn deliver_from(&mut self, first: Record, records_max: usize) -> Vec<Record> {
+        let mut records = vec![first];
+        self.tail.add_received(&mut records, records_max);
+        let last = records.last().expect("there is a first one");
+        self.extend_end_offset(last.partition);
+        self.last_poll_end = Some(ReadPosition { partition: last.partition, next_offset: last.offset + 1 });
+        records
     }
 
     /// Says that `record` and the later records of the last poll were not processed. The group gets them again.
     pub fn put_back(&mut self, record: &Record) {
-        if self.delivered.is_some_and(|(partition, next)| partition == record.partition && record.offset < next) {
-            self.delivered = Some((record.partition, record.offset));
-            self.tail.seek(record.partition, record.offset);
+        if self.last_poll_end.is_some_and(|end| end.partition == record.partition && record.offset < end.next_offset) {
+            self.continue_at(record.partition, record.offset);
         }
     }
 
     /// The partitions of this member at the last poll.
     pub fn partitions(&self) -> Vec<u32> {
-        self.ends.keys().copied().collect()
+        self.end_offsets.keys().copied().collect()
     }
 
     /// Whether the polls have returned all records that the member's partitions had when it got them. If compaction
@@ -187,7 +207,7 @@ impl Consumer {
     pub fn is_at_end(&self) -> bool {
         self.is_assigned
             && self.past_end_errors.is_empty()
-            && self.ends.iter().all(|(partition, end)| self.tail.offset(*partition) >= Some(*end))
+            && self.end_offsets.iter().all(|(partition, end)| self.tail.offset(*partition) >= Some(*end))
     }
 
     /// Commits all polled records now. The consumer also does this by itself: see [`ConsumerOptions::commit_every`].
@@ -196,16 +216,16 @@ impl Consumer {
     /// [`ApiError::StaleMember`] if the group has continued without this member. Another
     /// member then gets the records since the last commit, and the next poll joins again.
     pub async fn commit(&mut self) -> Result<(), Error> {
-        self.note_processed();
-        if let Ok(task) = &mut self.task {
+        self.mark_last_poll_processed();
+        if let BackgroundTask::Running(task) = &mut self.task {
             let task_error = select! {
                 committed = self.shared.commit() => return committed,
                 error = task => error,
             };
-            self.task = Err(task_error);
+            self.task = BackgroundTask::Failed(task_error);
         }
 
-        // Without its task, the member gets no next generation to wait for.
+        // A commit that a rebalance has refused waits for the next generation, but only the task can join one.
         self.shared.commit_once().await.result
     }
 
@@ -220,7 +240,9 @@ impl Consumer {
         drop(task);
 
         let member_id = shared.progress.borrow().member_id.clone();
-        if !member_id.is_empty() && !committed.as_ref().is_err_and(Error::is_transient) {
+        let has_joined = !member_id.is_empty();
+        let is_cluster_unavailable = committed.as_ref().is_err_and(Error::is_transient);
+        if has_joined && !is_cluster_unavailable {
             let mut coordinator = CoordinatorClient::new(shared.topic.cluster.clone(), session_timeout);
             // If the request fails, the session ends by itself.
             let _ = clock::timeout(session_timeout, session::leave(&mut coordinator, &shared.group, member_id)).await;
@@ -228,25 +250,27 @@ impl Consumer {
         committed
     }
 
-    fn extend_end(&mut self, partition: u32) {
+    /// If the tail has skipped compacted records, [`Consumer::is_at_end`] must also wait for their replacements.
+    fn extend_end_offset(&mut self, partition: u32) {
         let replacements_end = self.tail.replacements_end(partition);
-        self.ends.entry(partition).and_modify(|end| *end = replacements_end.max(*end));
+        self.end_offsets.entry(partition).and_modify(|end| *end = replacements_end.max(*end));
     }
 
-    fn note_processed(&mut self) {
-        let Some((partition, next)) = self.delivered.take() else { return };
+    fn mark_last_poll_processed(&mut self) {
+        let Some(ReadPosition { partition, next_offset }) = self.last_poll_end.take() else { return };
+        // No task waits for this change, so none is woken.
         self.shared.progress.send_if_modified(|progress| {
-            progress.partitions.entry(partition).and_modify(|position| position.processed = next);
+            progress.partitions.entry(partition).and_modify(|position| position.processed = next_offset);
             false
         });
     }
 
-    fn apply(&mut self, change: AssignmentChange) {
+    fn apply_assignment_change(&mut self, change: AssignmentChange) {
         match change {
             AssignmentChange::Assigned(added) => {
                 for AddedPartition { partition, start, offsets, stable_end } in added {
                     self.tail.seek(partition, start);
-                    self.ends.insert(partition, stable_end);
+                    self.end_offsets.insert(partition, stable_end);
                     if start > offsets.end {
                         let error = Error::Server(ApiError::OffsetOutOfRange {
                             asked: start,
@@ -259,10 +283,10 @@ impl Consumer {
                 }
                 self.is_assigned = true;
             }
-            AssignmentChange::Revoke(partitions, done) => {
+            AssignmentChange::Revoke { partitions, done } => {
                 for partition in partitions {
                     self.tail.forget(partition);
-                    self.ends.remove(&partition);
+                    self.end_offsets.remove(&partition);
                 }
                 self.is_assigned = false;
                 let _ = done.send(());
@@ -271,14 +295,22 @@ impl Consumer {
     }
 
     /// After an "offset out of range" error, moves to the nearest offset that the partition has.
-    fn seek_to_valid_offset(&mut self, failed: &TailError) {
-        let Some(partition) = failed.partition else { return };
-        let Some(kept) = failed.error.out_of_range() else { return };
-
-        let nearest = self.tail.offset(partition).unwrap_or(0).min(kept.end).max(kept.start);
-        self.tail.seek(partition, nearest);
-        self.delivered = Some((partition, nearest));
+    fn seek_to_valid_offset(&mut self, failure: &TailError) {
+        let Some(partition) = failure.partition else { return };
+        let Some(valid) = failure.error.out_of_range() else { return };
+        let nearest = self.tail.offset(partition).unwrap_or(0).min(valid.end).max(valid.start);
+        self.continue_at(partition, nearest);
     }
+
+    /// Makes `next_offset` the next offset to read, and the next one to commit.
+    fn continue_at(&mut self, partition: u32, next_offset: u64) {
+        self.tail.seek(partition, next_offset);
+        self.last_poll_end = Some(ReadPosition { partition, next_offset });
+    }
+}
+
+fn is_session_alive(session_end: Option<clock::Instant>) -> bool {
+    session_end.is_some_and(|end| clock::now() < end)
 }
 
 impl fmt::Debug for Consumer {

@@ -1,6 +1,6 @@
 //! Options of a [`Consumer`](super::Consumer).
 
-use crate::client::Start;
+use crate::fetch::Start;
 use std::time::Duration;
 
 /// Options of a [`Consumer`](super::Consumer).

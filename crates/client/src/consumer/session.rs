@@ -4,7 +4,7 @@
 use super::assign::{PartitionCounts, assign};
 use super::options::{ConsumerOptions, Strategy};
 use super::progress::ConsumerState;
-use crate::cluster::CoordinatorClient;
+use crate::cluster::{CoordinatorClient, Responds};
 use crate::error::Error;
 use seedlog_api::ApiError;
 use seedlog_kafka::ErrorCode;
@@ -23,9 +23,16 @@ pub struct GroupSession {
     pub topic: String,
     pub options: ConsumerOptions,
     pub coordinator: CoordinatorClient,
-    /// Set if this member is the group leader: the topics that the members subscribe to, and the partition counts from
-    /// which it computed the assignment.
-    pub assignment_inputs: Option<(BTreeSet<String>, PartitionCounts)>,
+    /// Set if this member is the group leader.
+    pub assignment_inputs: Option<AssignmentInputs>,
+}
+
+/// What the group leader has computed the assignment from.
+#[derive(Clone)]
+pub struct AssignmentInputs {
+    /// The topics that the members subscribe to.
+    topics: BTreeSet<String>,
+    counts: PartitionCounts,
 }
 
 /// Why the member is not part of the current generation.
@@ -48,7 +55,8 @@ impl GroupSession {
     pub async fn join(&mut self) -> Result<(i32, BTreeSet<u32>), SessionInterruption> {
         let joined = loop {
             let request = self.join_request();
-            let (joined, _) = self.coordinator.call(&request, true, |it| (it.error, &it.protocol)).await?;
+            let (joined, _) =
+                self.coordinator.call(&request, Responds::AfterOtherMembers, |it| (it.error, &it.protocol)).await?;
             if joined.error != ErrorCode::MEMBER_ID_REQUIRED {
                 break joined;
             }
@@ -65,9 +73,10 @@ impl GroupSession {
             protocol_type: Some(consumer::PROTOCOL_TYPE.to_owned()),
             protocol: Some(joined.protocol),
         };
-        let (synced, sent_at) = self.coordinator.call(&request, true, |it| (it.error, "")).await?;
+        let (synced, sent_at) =
+            self.coordinator.call(&request, Responds::AfterOtherMembers, |it| (it.error, "")).await?;
         self.check_code(synced.error, "")?;
-        self.renew(sent_at);
+        self.renew_session(sent_at);
 
         let assignment: Assignment = consumer::decode(&synced.assignment).unwrap_or_default();
         let own = assignment.topics.into_iter().filter(|topic| topic.name == self.topic);
@@ -124,20 +133,20 @@ impl GroupSession {
             member_id: member.member_id.clone(),
             assignment: assignment.to_bytes(),
         });
-        self.assignment_inputs = Some((topics, counts));
+        self.assignment_inputs = Some(AssignmentInputs { topics, counts });
         Ok(assigned.collect())
     }
 
     async fn fetch_partition_counts(&mut self, topics: &BTreeSet<String>) -> Result<PartitionCounts, Error> {
         let topics = Some(topics.iter().map(MetadataTopic::named).collect());
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..MetadataRequest::default() };
-        let (response, _) = self.coordinator.call(&request, false, |_| (ErrorCode::NONE, "")).await?;
+        let (response, _) = self.coordinator.call(&request, Responds::AtOnce, |_| (ErrorCode::NONE, "")).await?;
         Ok(response.topics.into_iter().filter_map(|topic| Some((topic.name?, topic.partitions.len()))).collect())
     }
 
     /// The group leader asks for a rebalance if a topic has more partitions than it has assigned.
     pub async fn check_partitions(&mut self) -> Result<(), SessionInterruption> {
-        let Some((topics, before)) = self.assignment_inputs.clone() else { return Ok(()) };
+        let Some(AssignmentInputs { topics, counts: before }) = self.assignment_inputs.clone() else { return Ok(()) };
         let now = self.fetch_partition_counts(&topics).await?;
         let has_grown = now.iter().any(|(topic, count)| before.get(topic).is_none_or(|before| count > before));
         if has_grown { Err(SessionInterruption::Rebalance) } else { Ok(()) }
@@ -154,14 +163,14 @@ impl GroupSession {
             }
         };
 
-        let (response, sent_at) = self.coordinator.call(&request, false, |it| (it.error, "")).await?;
+        let (response, sent_at) = self.coordinator.call(&request, Responds::AtOnce, |it| (it.error, "")).await?;
         if matches!(response.error, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS) {
-            self.renew(sent_at);
+            self.renew_session(sent_at);
         }
         self.check_code(response.error, "")
     }
 
-    fn renew(&self, sent_at: Instant) {
+    fn renew_session(&self, sent_at: Instant) {
         self.shared.session_end.send(Some(sent_at + self.options.session_timeout));
     }
 
@@ -183,5 +192,5 @@ impl GroupSession {
 pub async fn leave(coordinator: &mut CoordinatorClient, group: &str, member_id: String) -> Result<(), Error> {
     let members = vec![LeavingMember { member_id, instance_id: None, reason: None }];
     let request = LeaveGroupRequest { group: group.to_owned(), members, ..LeaveGroupRequest::default() };
-    coordinator.call(&request, false, |it| (it.error, "")).await.map(drop)
+    coordinator.call(&request, Responds::AtOnce, |it| (it.error, "")).await.map(drop)
 }

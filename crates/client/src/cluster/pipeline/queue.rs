@@ -209,6 +209,7 @@ impl PartitionQueue {
             return;
         }
 
+        // Later batches take over the sequence numbers of the failed ones, which is safe only in a new epoch.
         if !self.is_in_doubt() && self.batches[0].was_sent {
             self.raise_epoch();
         }
