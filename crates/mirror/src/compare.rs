@@ -51,8 +51,9 @@ impl ContainedSource {
 
 impl Comparisons {
     pub fn note_matching_end(&mut self, pair: &TopicPair, partition: u32, offset: u64) {
-        self.matching_ends
-            .extend(MatchingEnd::new(pair, partition, offset).map(|end| ((pair.source.id, partition), end)));
+        if let Some(end) = MatchingEnd::new(pair, partition, offset) {
+            self.matching_ends.insert((pair.source.id, partition), end);
+        }
     }
 
     fn has_matching_end(&self, pair: &TopicPair, partition: u32, offset: u64) -> bool {
@@ -80,8 +81,9 @@ impl Mirror {
         if destination.end == 0 || self.comparisons.lock().has_matching_end(pair, *partition, destination.end) {
             return Ok(());
         }
+        // One of the two sides has deleted the last offset of the copy.
         if !source.contains(&(destination.end - 1)) || destination.is_empty() {
-            return compare_ids(pair);
+            return check_copy_names_source(pair);
         }
 
         let readers = self.readers(pair, *partition);
@@ -152,7 +154,7 @@ async fn first_difference_from_new_source(
     match try_join(original.last_record(offsets.clone()), copy.last_record(offsets.clone())).await? {
         (Some(at_source), Some(in_copy)) if at_source.matches(&in_copy) => {}
         (Some(at_source), Some(in_copy)) if at_source.offset == in_copy.offset => return Ok(Some(in_copy.offset)),
-        _ => return compare_ids(pair).map(|()| None),
+        _ => return check_copy_names_source(pair).map(|()| None),
     }
 
     // A restore aborts open transactions, which the earlier source may have committed.
@@ -162,7 +164,7 @@ async fn first_difference_from_new_source(
 }
 
 /// The fallback when no record can be compared: the copy must already name the cluster id and topic id of this source.
-fn compare_ids(pair: &TopicPair) -> Result<(), MirrorError> {
+fn check_copy_names_source(pair: &TopicPair) -> Result<(), MirrorError> {
     let Some(copy) = pair.foreign_copy() else { return Ok(()) };
     Err(MirrorError::OtherSource { topic: copy.name.clone(), mirror_of: copy.mirror_of.clone() })
 }

@@ -97,6 +97,7 @@ impl Mirror {
         Ok(Some(BatchesToCopy { batches, offsets }))
     }
 
+    /// Appends all batches of `rest` to the copy.
     async fn write(
         &self,
         to: &PartitionClient,
@@ -114,7 +115,8 @@ impl Mirror {
             };
             let Err(error) = appended else { continue };
 
-            // The destination may have a lower batch limit. Halve the batch until it fits or has one record.
+            // The destination may have a lower batch limit. Halve the batch until it fits or has one record, whose
+            // offset the error then names.
             let mut offset = rest.offsets.start;
             if matches!(&error, Error::Server(refused) if refused.is_caused_by_the_records())
                 && let Some(piece) = rest.batches.pop_front()

@@ -18,7 +18,7 @@ struct TopicGoal {
     initial: SourceTopic,
     /// For each partition of `initial`, the offset that its copy must reach.
     ends: Vec<AtomicU64>,
-    /// For each partition, the offset up to which `ends` allows for the gaps in its copy.
+    /// For each partition, the end of the copy when `ends` was last extended for the gaps in that copy.
     examined_ends: Vec<AtomicU64>,
     /// The copy had reached the `ends` at the last check.
     is_copied: bool,
@@ -49,18 +49,18 @@ impl CopyGoals {
 
     /// The offset that the copy of the partition must reach.
     pub fn end(&self, topic_id: u128, partition: u32) -> u64 {
-        self.find(topic_id, partition).map_or(0, |end| end.load(Ordering::Relaxed))
+        self.goal(topic_id, partition).map_or(0, |end| end.load(Ordering::Relaxed))
     }
 
     /// Raises the goal of a compacted partition to `end_offset`, its end at the time of a read. The read may lack
     /// records that compaction has removed, and the newer records with their keys can be anywhere before this offset.
     pub fn extend(&self, topic_id: u128, partition: u32, end_offset: u64) {
-        if let Some(end) = self.find(topic_id, partition) {
+        if let Some(end) = self.goal(topic_id, partition) {
             end.fetch_max(end_offset, Ordering::Relaxed);
         }
     }
 
-    fn find(&self, topic_id: u128, partition: u32) -> Option<&AtomicU64> {
+    fn goal(&self, topic_id: u128, partition: u32) -> Option<&AtomicU64> {
         self.0.get(&topic_id)?.ends.get(partition as usize)
     }
 

@@ -10,14 +10,14 @@
 
 use crate::pair::TopicPair;
 use crate::source::{SourceGroup, SourceGroupTopic};
-use crate::{Mirror, MirrorError, MirrorEvent, Side};
+use crate::{EventCallback, Mirror, MirrorError, MirrorEvent, Side};
 use seedlog_api::ApiError;
 use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, PartitionOffset, Topic, TopicOffsets};
 use seedlog_client::Error;
 use seedlog_records::check_group_name;
+use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 
 /// The groups of the source at one moment.
 pub(crate) struct SourceOffsets {
@@ -55,13 +55,13 @@ impl Mirror {
     }
 
     /// Commits the offsets at the destination. A group that the destination refuses stops neither the records nor other
-    /// groups. `refused` remembers such groups between calls, so that each is reported only once.
+    /// groups. `refused_groups` remembers such groups between calls, so that each is reported once.
     pub(crate) async fn copy_offsets(
         &self,
         SourceOffsets { groups, earlier_copies, .. }: &SourceOffsets,
         pairs: &[TopicPair],
-        refused: &mut BTreeSet<String>,
-        report: &mut (dyn FnMut(MirrorEvent) + Send),
+        refused_groups: &mut BTreeSet<String>,
+        report: EventCallback<'_>,
     ) -> Result<(), MirrorError> {
         if groups.is_empty() {
             return Ok(());
@@ -91,27 +91,33 @@ impl Mirror {
         }
 
         let refusals = Mutex::new(refusals);
-        let send =
-            async |commit: &CommitOffsetsRequest| match self.destination.cluster.commit_offsets(commit.clone()).await {
-                Err(error @ Error::Server(ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. })) => {
-                    if let Ok(mut refusals) = refusals.lock() {
-                        refusals.push((commit.group.clone(), error));
-                    }
-                    Ok(())
-                }
-                Err(Error::Unsettled { last }) => Err(MirrorError::OutOfStep { error: *last }),
-                sent => sent.map_err(MirrorError::from_call(Side::Destination)),
-            };
-        self.for_each_concurrent(&commits, &send).await?;
+        self.for_each_concurrent(&commits, |commit| self.commit_or_note_refusal(commit, &refusals)).await?;
 
-        let already_reported = std::mem::take(refused);
-        for (group, error) in refusals.into_inner().unwrap_or_default() {
-            refused.insert(group.clone());
+        let already_reported = std::mem::take(refused_groups);
+        let refusals = std::mem::take(&mut *refusals.lock());
+        for (group, error) in refusals {
+            refused_groups.insert(group.clone());
             if !already_reported.contains(&group) {
                 report(MirrorEvent::OffsetsRefused { group, error });
             }
         }
         Ok(())
+    }
+
+    /// If the destination refuses the group, adds its name and the error to `refusals`.
+    async fn commit_or_note_refusal(
+        &self,
+        commit: &CommitOffsetsRequest,
+        refusals: &Mutex<Vec<(String, Error)>>,
+    ) -> Result<(), MirrorError> {
+        match self.destination.cluster.commit_offsets(commit.clone()).await {
+            Err(error @ Error::Server(ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. })) => {
+                refusals.lock().push((commit.group.clone(), error));
+                Ok(())
+            }
+            Err(Error::Unsettled { last }) => Err(MirrorError::OutOfStep { error: *last }),
+            result => result.map_err(MirrorError::from_call(Side::Destination)),
+        }
     }
 }
 

@@ -137,7 +137,11 @@ impl TopicPair {
     /// Checks the mirror's fencing token as the state machine does, so that a mirror with nothing to write exits, too.
     pub fn check_fence(&self, given: Option<u64>) -> Result<(), MirrorError> {
         let Fencing { token: current, required } = self.copy.as_ref().and_then(|it| it.fencing).unwrap_or_default();
-        if given.map_or(required, |token| token < current) {
+        let is_fenced = match given {
+            Some(token) => token < current,
+            None => required,
+        };
+        if is_fenced {
             let error = Error::Server(ApiError::Fenced { given, current });
             return Err(MirrorError::Fenced { topic: self.source.name.clone(), error });
         }
@@ -160,22 +164,7 @@ impl TopicPair {
         if origin_of(&self.source.mirror_of) == format!("{destination_id}/{}", copy.id) {
             return Err(MirrorError::MirroredBack { topic });
         }
-
-        let was_taken_away = claimed == Some(copy.id);
-        let is_cutover = self.mirror_of != self.origin;
-        match &*copy.mirror_of {
-            same if same == self.mirror_of => {}
-            "" if was_written(&copy.partitions) => return Err(MirrorError::Writable { topic }),
-            // A cutover takes over from a mirror, and from an earlier cutover that may have crashed.
-            other if origin_of(other) == self.origin && is_cutover && !was_taken_away => {}
-            other if origin_of(other) == self.origin => return Err(MirrorError::Closing { topic }),
-            other if cluster_of(other) == cluster_of(&self.mirror_of) => {
-                return Err(MirrorError::TopicReplaced { topic, mirror_of: other.to_owned() });
-            }
-            other if was_taken_away => return Err(MirrorError::OtherSource { topic, mirror_of: other.to_owned() }),
-            // A restored source has another cluster id. The last records decide whether the copy continues.
-            _ => {}
-        }
+        self.check_owner(copy, claimed)?;
 
         // The copy of a Kafka topic is about to follow its new cleanup policy.
         if copy.is_compacted() && !self.source.is_compacted && source_kind == SourceKind::Seedlog {
@@ -196,6 +185,28 @@ impl TopicPair {
             }),
             None => self.check_deletions(),
         }
+    }
+
+    /// Checks that the `mirror_of` of `copy` names this mirror, or an owner from which it may take the copy.
+    fn check_owner(&self, copy: &Topic, claimed: Option<u32>) -> Result<(), MirrorError> {
+        let topic = self.source.name.clone();
+        // A run claims a copy only once. If it has another owner by now, that one keeps it.
+        let was_claimed = claimed == Some(copy.id);
+        let is_cutover = self.mirror_of != self.origin;
+        match &*copy.mirror_of {
+            same if same == self.mirror_of => {}
+            "" if was_written(&copy.partitions) => return Err(MirrorError::Writable { topic }),
+            // A cutover takes over from a mirror, and from an earlier cutover that may have crashed.
+            other if origin_of(other) == self.origin && is_cutover && !was_claimed => {}
+            other if origin_of(other) == self.origin => return Err(MirrorError::Closing { topic }),
+            other if cluster_of(other) == cluster_of(&self.mirror_of) => {
+                return Err(MirrorError::TopicReplaced { topic, mirror_of: other.to_owned() });
+            }
+            other if was_claimed => return Err(MirrorError::OtherSource { topic, mirror_of: other.to_owned() }),
+            // A restored source has another cluster id. The last records decide whether the copy continues.
+            _ => {}
+        }
+        Ok(())
     }
 
     fn check_deletions(&self) -> Result<(), MirrorError> {

@@ -10,7 +10,7 @@ use crate::offsets::SourceOffsets;
 use crate::pair::{PartitionStatus, TopicPair};
 use crate::reopen::ObservedCutovers;
 use crate::source::SourceKind;
-use crate::status::ClaimedCopies;
+use crate::status::{ClaimedCopies, Compare};
 use crate::{CutoverObstacle, EventCallback, Mirror, MirrorError, MirrorEvent};
 use futures_util::TryFutureExt as _;
 use seedlog_api::v1::ConfigChange;
@@ -48,8 +48,16 @@ struct RunState {
     offsets_error: Option<MirrorError>,
     topics_retried_at: Option<clock::Instant>,
     refused_groups: BTreeSet<String>,
-    /// A partition that, in the last round, had not reached its goal because of an open transaction.
+    /// A partition that cannot reach its goal in this round, because of an open transaction.
     held_back: Option<PartitionStatus>,
+}
+
+enum RoundOutcome {
+    /// Some partitions had records to copy, and may have more.
+    Copied,
+    /// There was nothing to copy, but an open transaction keeps this partition from its goal.
+    HeldBack(PartitionStatus),
+    CaughtUp,
 }
 
 impl RunState {
@@ -75,32 +83,28 @@ impl Mirror {
         let mut run = RunState::default();
         self.progress.lock().failed_topics.clear();
         loop {
-            let before = self.progress().copied;
+            let copied_before = self.progress().copied;
             let failures = self.topics_to_leave_out(&mut run);
             let round = self.run_round(&mut run, &failures, &mut report).await;
             self.publish_failures(&failures, round.is_ok(), &mut report);
-            if round.is_ok() || self.progress().copied > before {
+            if round.is_ok() || self.progress().copied > copied_before {
                 backoff = Backoff::default();
             }
 
             match round {
-                Ok(0) => {
-                    match run.held_back.take() {
-                        Some(PartitionStatus { topic, partition, source, .. }) if !self.closing_suffix.is_empty() => {
-                            return Err(
-                                CutoverObstacle::OpenTransaction { topic, partition, offset: source.end }.into()
-                            );
-                        }
-                        Some(status) => report(MirrorEvent::HeldBack(status)),
-                        None if self.options.ends_at_end => {
-                            let first_failure = self.progress().failed_topics.into_values().next();
-                            return first_failure.or(run.offsets_error).map_or(Ok(()), Err);
-                        }
-                        None => {}
-                    }
+                Ok(RoundOutcome::Copied) => {}
+                Ok(RoundOutcome::HeldBack(PartitionStatus { topic, partition, source, .. })) if self.is_cutover() => {
+                    return Err(CutoverObstacle::OpenTransaction { topic, partition, offset: source.end }.into());
+                }
+                Ok(RoundOutcome::HeldBack(status)) => {
+                    report(MirrorEvent::HeldBack(status));
                     clock::sleep(self.options.poll_interval).await;
                 }
-                Ok(_) => {}
+                Ok(RoundOutcome::CaughtUp) if self.options.ends_at_end => {
+                    let first_failure = self.progress().failed_topics.into_values().next();
+                    return first_failure.or(run.offsets_error).map_or(Ok(()), Err);
+                }
+                Ok(RoundOutcome::CaughtUp) => clock::sleep(self.options.poll_interval).await,
                 Err(error) if !error.is_transient() => return Err(error),
                 Err(error) => {
                     run.is_compared = false;
@@ -123,17 +127,16 @@ impl Mirror {
         RoundFailures::starting_with(self.progress().failed_topics)
     }
 
-    /// Runs one round. Returns the number of partitions that had records to copy.
     async fn run_round(
         &self,
         run: &mut RunState,
         failures: &RoundFailures,
         report: EventCallback<'_>,
-    ) -> Result<usize, MirrorError> {
+    ) -> Result<RoundOutcome, MirrorError> {
         self.read_offsets_if_due(run, report).await?;
         let mut pairs = self.checked_pairs(run, failures, report).await?;
         run.forget_deleted(&pairs, report);
-        if self.closing_suffix.is_empty() {
+        if !self.is_cutover() {
             self.abandon_overtaken_cutovers(&mut run.cutovers, &pairs, report).await?;
         }
 
@@ -152,13 +155,17 @@ impl Mirror {
             self.copy_partition(pair, status, goals).or_else(|error| ready(self.isolate_failure(failures, pair, error)))
         })
         .await?;
-        let lagging_count = partitions_to_copy.len();
+        let outcome = if partitions_to_copy.is_empty() {
+            run.held_back.take().map_or(RoundOutcome::CaughtUp, RoundOutcome::HeldBack)
+        } else {
+            RoundOutcome::Copied
+        };
 
         // Hold back all group offsets while a topic has failed, because any group may have written its results there.
         if failures.topics().is_empty() {
-            self.copy_offsets_if_reached(run, &pairs, lagging_count, report).await?;
+            self.copy_offsets_if_reached(run, &pairs, &outcome, report).await?;
         }
-        Ok(lagging_count)
+        Ok(outcome)
     }
 
     async fn read_offsets_if_due(&self, run: &mut RunState, report: EventCallback<'_>) -> Result<(), MirrorError> {
@@ -177,13 +184,13 @@ impl Mirror {
         &self,
         run: &mut RunState,
         pairs: &[TopicPair],
-        lagging_count: usize,
+        outcome: &RoundOutcome,
         report: EventCallback<'_>,
     ) -> Result<(), MirrorError> {
         let Some(offsets) = &mut run.offsets else { return Ok(()) };
         let are_reached = if self.options.ends_at_end {
             // The offsets were read before the goals were set, so reaching the goals is sufficient.
-            lagging_count == 0 && run.held_back.is_none()
+            matches!(outcome, RoundOutcome::CaughtUp)
         } else {
             offsets.are_reached(pairs)
         };
@@ -239,7 +246,8 @@ impl Mirror {
             Some(goals) => goals,
             None => run.goals.insert(self.read_goals().await?),
         };
-        let (status, pairs) = self.list_pairs(&run.claimed, !run.is_compared, failures).await?;
+        let compare = if run.is_compared { Compare::SuspectCopies } else { Compare::AllCopies };
+        let (status, pairs) = self.list_pairs(&run.claimed, compare, failures).await?;
         for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
             pair.check_fence(self.options.fencing_token)?;
         }
@@ -275,6 +283,7 @@ impl Mirror {
         self.claim(pair).await?;
         let copy_id = pair.existing_copy().id;
         run.claimed.insert(pair.source.name.clone(), copy_id);
+        // The copy of a Kafka topic will replace it, so it follows its settings and trims.
         let follows_source = self.source.kind() == SourceKind::Kafka;
         if follows_source {
             self.follow_settings(pair, run.applied_settings.entry(copy_id).or_default()).await?;
@@ -290,6 +299,7 @@ impl Mirror {
                 Some(goals) if self.options.ends_at_end => goals.end(pair.source.id, status.partition),
                 _ => status.source.end,
             };
+            // The copy has all records before the oldest open transaction, but the goal is later.
             if (status.source.end..goal).contains(&status.destination.end) {
                 run.held_back = Some(status);
             } else if status.destination.end < goal {

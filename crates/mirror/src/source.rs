@@ -7,7 +7,7 @@ use std::fmt;
 
 pub type SourceFuture<'a, T> = BoxFuture<'a, Result<T, MirrorError>>;
 
-/// A cluster from which a [`Mirror`](super::Mirror) can copy. The crate `seedlog-migrate` implements it for Kafka.
+/// A cluster from which a [`Mirror`](super::Mirror) can copy. It is a seedlog cluster, or [Kafka](crate::kafka).
 ///
 /// A source only states facts, and the cutover draws the same conclusions from them for every kind of source. So no
 /// method has a default, and a source that does not know something must say so.

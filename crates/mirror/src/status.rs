@@ -34,6 +34,14 @@ impl MirrorStatus {
 /// The ids of the copies that one run of the mirror has written to, by the name of the topic.
 pub(crate) type ClaimedCopies = BTreeMap<String, u32>;
 
+/// The copies whose last records are compared with the source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compare {
+    AllCopies,
+    /// Those that have failed before, or were made from another source.
+    SuspectCopies,
+}
+
 impl Mirror {
     /// Asks both clusters how far the copy is.
     ///
@@ -41,7 +49,7 @@ impl Mirror {
     /// If a cluster does not respond, or if the mirror could continue no topic: see [`MirrorError`].
     pub async fn status(&self) -> Result<MirrorStatus, MirrorError> {
         self.selected_topics().await?;
-        let (status, _) = self.list_pairs(&ClaimedCopies::new(), true, &RoundFailures::default()).await?;
+        let (status, _) = self.list_pairs(&ClaimedCopies::new(), Compare::AllCopies, &RoundFailures::default()).await?;
         Ok(status)
     }
 
@@ -76,15 +84,11 @@ impl Mirror {
         Ok(topics)
     }
 
-    /// Lists and checks the topics to copy. The result includes those that fail the checks, and is sorted by
-    /// name.
-    ///
-    /// With `compares_all`, the last records of all copies are compared with the source. Otherwise this is done only
-    /// for copies that have failed before or were made from another source.
+    /// Lists and checks the topics to copy. The result includes those that fail the checks, and is sorted by name.
     pub(crate) async fn list_pairs(
         &self,
         claimed: &ClaimedCopies,
-        compares_all: bool,
+        compare: Compare,
         failures: &RoundFailures,
     ) -> Result<(MirrorStatus, Vec<TopicPair>), MirrorError> {
         // The destination must be asked first. Otherwise it could seem to have more records than the source.
@@ -108,34 +112,7 @@ impl Mirror {
             }
         }
         pairs.sort_by(|first, second| first.source.name.cmp(&second.source.name));
-
-        // If nothing was ever copied from this source, a conflict suggests a wrong address. It then stops the whole
-        // mirror before it changes the destination.
-        let is_established = !claimed.is_empty() || pairs.iter().any(TopicPair::is_copied_from_this_cluster);
-        let fail = |pair, error| {
-            let is_conflict = !matches!(error, MirrorError::TopicUnavailable { .. });
-            if is_conflict && !is_established { Err(error) } else { self.isolate_failure(failures, pair, error) }
-        };
-        let mut comparisons = Vec::new();
-        for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
-            let name = &pair.source.name;
-            if pair.is_released() {
-                if !self.comparisons.lock().is_contained(&pair.source) {
-                    comparisons.extend(pair.partitions().map(|status| (pair, status)));
-                }
-            } else if let Err(error) = pair.check(self.source.kind(), &destination_id, claimed.get(name).copied()) {
-                fail(pair, error)?;
-            } else if compares_all
-                || pair.foreign_copy().is_some()
-                || self.progress.lock().failed_topics.contains_key(name)
-            {
-                comparisons.extend(pair.partitions().map(|status| (pair, status)));
-            }
-        }
-        self.for_each_concurrent(&comparisons, |(pair, status)| {
-            self.compare(pair, status).or_else(move |error| ready(fail(pair, error)))
-        })
-        .await?;
+        self.check_pairs(&pairs, &destination_id, claimed, compare, failures).await?;
 
         let mut released_topics = Vec::new();
         for pair in pairs.extract_if(.., |pair| pair.is_released() && !failures.contains(&pair.source.name)) {
@@ -159,7 +136,45 @@ impl Mirror {
         Ok((MirrorStatus { source_id, destination_id, partitions, failed_topics, released_topics }, pairs))
     }
 
-    async fn compare(&self, pair: &TopicPair, status: &PartitionStatus) -> Result<(), MirrorError> {
+    /// Checks that each copy can continue or, if it is released, contains its source. Adds the others to `failures`.
+    async fn check_pairs(
+        &self,
+        pairs: &[TopicPair],
+        destination_id: &str,
+        claimed: &ClaimedCopies,
+        compare: Compare,
+        failures: &RoundFailures,
+    ) -> Result<(), MirrorError> {
+        // If nothing was ever copied from this source, a conflict suggests a wrong address. It then stops the whole
+        // mirror before it changes the destination.
+        let is_established = !claimed.is_empty() || pairs.iter().any(TopicPair::is_copied_from_this_cluster);
+        let fail = |pair, error| {
+            let is_conflict = !matches!(error, MirrorError::TopicUnavailable { .. });
+            if is_conflict && !is_established { Err(error) } else { self.isolate_failure(failures, pair, error) }
+        };
+        let mut comparisons = Vec::new();
+        for pair in pairs.iter().filter(|pair| !failures.contains(&pair.source.name)) {
+            let name = &pair.source.name;
+            if pair.is_released() {
+                if !self.comparisons.lock().is_contained(&pair.source) {
+                    comparisons.extend(pair.partitions().map(|status| (pair, status)));
+                }
+            } else if let Err(error) = pair.check(self.source.kind(), destination_id, claimed.get(name).copied()) {
+                fail(pair, error)?;
+            } else if compare == Compare::AllCopies
+                || pair.foreign_copy().is_some()
+                || self.progress.lock().failed_topics.contains_key(name)
+            {
+                comparisons.extend(pair.partitions().map(|status| (pair, status)));
+            }
+        }
+        self.for_each_concurrent(&comparisons, |(pair, status)| {
+            self.compare_last_records(pair, status).or_else(move |error| ready(fail(pair, error)))
+        })
+        .await
+    }
+
+    async fn compare_last_records(&self, pair: &TopicPair, status: &PartitionStatus) -> Result<(), MirrorError> {
         if pair.is_released() {
             self.check_contains_source(pair, status).await
         } else {

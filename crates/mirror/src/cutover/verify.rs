@@ -7,7 +7,7 @@ use super::{CutoverReport, VerifiedTopic};
 use crate::compare::Comparisons;
 use crate::failures::RoundFailures;
 use crate::pair::{PartitionStatus, TopicPair, cluster_of};
-use crate::status::ClaimedCopies;
+use crate::status::{ClaimedCopies, Compare};
 use crate::{CutoverObstacle, Mirror, MirrorError, Side};
 use seedlog_api::v1::{CommitOffsetsRequest, Topic};
 use std::collections::BTreeMap;
@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 impl Mirror {
     pub(super) async fn verify_copies(&self, source: &IdleSource) -> Result<CutoverReport, MirrorError> {
         *self.comparisons.lock() = Comparisons::default();
-        let (status, pairs) = self.list_pairs(&ClaimedCopies::new(), true, &RoundFailures::default()).await?;
+        let (status, pairs) =
+            self.list_pairs(&ClaimedCopies::new(), Compare::AllCopies, &RoundFailures::default()).await?;
         if let Some(error) = status.failed_topics.into_values().next() {
             return Err(error);
         }

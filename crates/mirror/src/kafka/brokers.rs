@@ -1,6 +1,6 @@
 //! Sends requests to the brokers of a Kafka cluster, over pooled connections.
 
-use crate::kafka::login::{self, SaslMechanism};
+use crate::kafka::login::{self, LoginOutcome, SaslMechanism};
 use crate::{BATCH_BYTES_MAX, MirrorError};
 use seedlog_client::kafka::Connection;
 use seedlog_client::{Dialer, Login};
@@ -54,7 +54,7 @@ impl Brokers {
                 return Ok(response);
             }
 
-            let mut connection = self.open(address).await?;
+            let mut connection = self.open_logged_in(address).await?;
             let response = connection.call(request).await.map_err(|error| self.call_error(address, &error))?;
             self.put_idle(address, connection);
             Ok(response)
@@ -66,7 +66,7 @@ impl Brokers {
     pub async fn version(&self, address: &str, api: Api) -> Result<Option<i16>, MirrorError> {
         let connection = match self.take_idle(address) {
             Some(connection) => connection,
-            None => self.with_timeout(address, self.open(address)).await?,
+            None => self.with_timeout(address, self.open_logged_in(address)).await?,
         };
         let version = connection.version(api).ok();
         self.put_idle(address, connection);
@@ -78,10 +78,11 @@ impl Brokers {
         address: &str,
         call: impl Future<Output = Result<T, MirrorError>>,
     ) -> Result<T, MirrorError> {
-        if self.may_respond(address).await
-            && let Ok(result) = clock::timeout(CALL_TIMEOUT, call).await.inspect_err(|_| self.note_silent(address))
-        {
-            return result;
+        if self.may_respond(address).await {
+            match clock::timeout(CALL_TIMEOUT, call).await {
+                Ok(result) => return result,
+                Err(_) => self.note_silent(address),
+            }
         }
         Err(unavailable(format!("{address}: no response within {CALL_TIMEOUT:?}")))
     }
@@ -119,9 +120,9 @@ impl Brokers {
         self.idle_connections.lock().entry(address.to_owned()).or_default().push(connection);
     }
 
-    /// Tries each mechanism until one works, because a user may have a password for only some of those that a broker
-    /// offers.
-    async fn open(&self, address: &str) -> Result<Connection, MirrorError> {
+    /// Connects and logs in. Tries each mechanism until one works, because a user may have a password for only some
+    /// of those that a broker offers.
+    async fn open_logged_in(&self, address: &str) -> Result<Connection, MirrorError> {
         let Some(login) = &self.options.login else { return self.connect(address).await };
         let known = *self.mechanism.lock();
         let candidates = known.map_or_else(|| SaslMechanism::safe_for(&self.options.dialer), |known| vec![known]);
@@ -130,11 +131,11 @@ impl Brokers {
         for mechanism in candidates {
             let mut connection = self.connect(address).await?;
             match login::log_in(&mut connection, login, mechanism).await {
-                Ok(Ok(())) => {
+                Ok(LoginOutcome::Accepted) => {
                     *self.mechanism.lock() = Some(mechanism);
                     return Ok(connection);
                 }
-                Ok(Err(refusal)) => refusals.push(refusal),
+                Ok(LoginOutcome::Refused(refusal)) => refusals.push(refusal),
                 Err(error) => return Err(self.call_error(address, &error)),
             }
         }
@@ -145,10 +146,8 @@ impl Brokers {
         let opened = Connection::open(&self.options.dialer, address).await;
         let mut connection = opened.map_err(|error| {
             let may_expect_tls = !self.options.dialer.has_tls() && is_rejection(&error);
-            unavailable(format!(
-                "{address}: {error}{}",
-                if may_expect_tls { "; the broker may expect TLS" } else { "" }
-            ))
+            let hint = if may_expect_tls { "; the broker may expect TLS" } else { "" };
+            unavailable(format!("{address}: {error}{hint}"))
         })?;
 
         if connection.version(Api::Fetch).is_err() {
@@ -166,10 +165,8 @@ impl Brokers {
             return refused(format!("{address}: {error}"));
         }
         let may_expect_login = self.options.login.is_none() && is_rejection(error);
-        unavailable(format!(
-            "{address}: {error}{}",
-            if may_expect_login { "; the broker may expect a login" } else { "" }
-        ))
+        let hint = if may_expect_login { "; the broker may expect a login" } else { "" };
+        unavailable(format!("{address}: {error}{hint}"))
     }
 }
 

@@ -45,44 +45,51 @@ pub(crate) enum LoginRefusal {
     UntrustedBroker,
 }
 
-/// The outer error is a failure of the connection.
+pub(crate) enum LoginOutcome {
+    Accepted,
+    Refused(LoginRefusal),
+}
+
+/// # Errors
+/// If the connection fails.
 pub(crate) async fn log_in(
     connection: &mut Connection,
     login: &Login,
     mechanism: SaslMechanism,
-) -> io::Result<Result<(), LoginRefusal>> {
+) -> io::Result<LoginOutcome> {
+    use LoginOutcome::{Accepted, Refused};
     if connection.version(Api::SaslAuthenticate).is_err() {
-        return Ok(Err(LoginRefusal::TooOld));
+        return Ok(Refused(LoginRefusal::TooOld));
     }
     let handshake = connection.call(&SaslHandshakeRequest { mechanism: mechanism.name().to_owned() }).await?;
     match handshake.error {
         ErrorCode::NONE => {}
         ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
-            return Ok(Err(LoginRefusal::OtherMechanisms { offered: handshake.mechanisms }));
+            return Ok(Refused(LoginRefusal::OtherMechanisms { offered: handshake.mechanisms }));
         }
-        _ => return Ok(Err(LoginRefusal::NoSasl)),
+        _ => return Ok(Refused(LoginRefusal::NoSasl)),
     }
 
     let SaslMechanism::Scram(mechanism) = mechanism else {
         let response = connection.call(&SaslAuthenticateRequest { auth_bytes: login.plain_message() }).await?;
-        return Ok(if response.error == ErrorCode::NONE { Ok(()) } else { Err(LoginRefusal::WrongPassword) });
+        return Ok(if response.error == ErrorCode::NONE { Accepted } else { Refused(LoginRefusal::WrongPassword) });
     };
 
     let nonce = scram::random_text(&seedlog_runtime::rng("scram nonce").random());
     let exchange = ClientExchange::new(mechanism, login.user(), &nonce);
     let challenge = connection.call(&SaslAuthenticateRequest { auth_bytes: exchange.first_message().into() }).await?;
     if challenge.error != ErrorCode::NONE {
-        return Ok(Err(LoginRefusal::WrongPassword));
+        return Ok(Refused(LoginRefusal::WrongPassword));
     }
     let Ok(proof) = exchange.prove(login.password(), &challenge.auth_bytes, ITERATIONS_MIN..=ITERATIONS_MAX) else {
-        return Ok(Err(LoginRefusal::UntrustedBroker));
+        return Ok(Refused(LoginRefusal::UntrustedBroker));
     };
 
     let response = connection.call(&SaslAuthenticateRequest { auth_bytes: proof.message.into() }).await?;
     Ok(match response.error {
-        ErrorCode::NONE if response.auth_bytes == proof.expected_response => Ok(()),
-        ErrorCode::NONE => Err(LoginRefusal::UntrustedBroker),
-        _ => Err(LoginRefusal::WrongPassword),
+        ErrorCode::NONE if response.auth_bytes == proof.expected_response => Accepted,
+        ErrorCode::NONE => Refused(LoginRefusal::UntrustedBroker),
+        _ => Refused(LoginRefusal::WrongPassword),
     })
 }
 

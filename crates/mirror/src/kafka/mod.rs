@@ -1,7 +1,7 @@
-//! Migration from Apache Kafka: [`KafkaSource`] lets a [mirror](crate) copy a Kafka cluster, and
-//! [`preflight`] reports what would not work.
+//! Apache Kafka as the source of a [`Mirror`](crate::Mirror). [`KafkaSource`] reads its topics, records and group
+//! offsets, and [`preflight`] reports what would not work after a migration.
 //!
-//! Nothing here writes to Kafka. It also sends no request that makes a broker create a topic, such as FindCoordinator.
+//! Nothing here writes to Kafka. No request makes a broker create a topic, as FindCoordinator would.
 
 mod brokers;
 mod fetch;

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 const REFRESH_SETTINGS_EVERY: Duration = Duration::from_secs(10);
 
-/// A Kafka cluster of version 0.11 or later, as the source of a [`Mirror`](crate::Mirror). It leaves
-/// out Kafka's internal topics.
+/// A Kafka cluster of version 0.11 or later, as the source of a [`Mirror`](crate::Mirror). It leaves out Kafka's
+/// internal topics.
 ///
 /// The client needs the permissions Read and DescribeConfigs on the topics, and Describe on the groups and the cluster.
 #[derive(Debug)]
@@ -66,17 +66,19 @@ impl KafkaSource {
 
     async fn list_topics(&self, options: &MirrorOptions) -> Result<SourceTopics, MirrorError> {
         let metadata = Arc::new(self.metadata_fetcher.fetch(&self.brokers).await?);
-        let mut ids = BTreeMap::new();
+        let mut names_by_id = BTreeMap::new();
         for (name, topic) in metadata.topics.iter().filter(|(name, topic)| !topic.is_internal && options.selects(name))
         {
             check_code(topic.error, || format!("describe the topic {name:?}"))?;
-            ids.insert(topic_id(name, topic), name.as_str());
+            names_by_id.insert(topic_id(name, topic), name.as_str());
         }
 
-        self.refresh_settings(&metadata, &ids).await?;
+        self.refresh_settings(&metadata, &names_by_id).await?;
         let mut topics = Vec::new();
         for (id, cached) in self.settings.lock().iter() {
-            topics.extend(ids.get(id).map(|name| source_topic(name, &metadata.topics[*name], &cached.settings)));
+            if let Some(name) = names_by_id.get(id) {
+                topics.push(source_topic(name, &metadata.topics[*name], &cached.settings));
+            }
         }
         self.outages.lock().begin_round(options.ends_at_end);
         let listed = list_partitions(&self.brokers, &metadata, &topics).await;
@@ -88,7 +90,8 @@ impl KafkaSource {
         Ok(SourceTopics { cluster_id, topics })
     }
 
-    /// Marks the topics that have been unavailable for long. Any other error fails the whole listing.
+    /// Gives each topic its partitions, or its error if it has been unavailable for long. Any other error fails the
+    /// whole listing, after the outages of all topics are noted.
     fn add_partitions(&self, topics: &mut [SourceTopic], listed: Vec<ListedPartitions>) -> Result<(), MirrorError> {
         let mut outages = self.outages.lock();
         let mut result = Ok(());
@@ -102,7 +105,7 @@ impl KafkaSource {
         result
     }
 
-    /// `names` has the current topics, by id.
+    /// Reads the missing and outdated settings of the topics in `names`, and forgets those of other topics.
     async fn refresh_settings(
         &self,
         metadata: &ClusterMetadata,
@@ -123,9 +126,9 @@ impl KafkaSource {
         let mut described = settings::describe(&self.brokers, &metadata.origin, &outdated_names).await?;
         let read_at = clock::now();
         for (id, name) in outdated {
-            self.settings
-                .lock()
-                .extend(described.remove(name).map(|settings| (id, CachedSettings { settings, read_at })));
+            if let Some(settings) = described.remove(name) {
+                self.settings.lock().insert(id, CachedSettings { settings, read_at });
+            }
         }
         Ok(())
     }
