@@ -3,10 +3,10 @@
 use super::call::CallKind;
 use super::{Cluster, ClusterOptions, Delivered, PartitionClient, Producer, ProducerOptions, TopicTail};
 use crate::bookmarks::Bookmarks;
-use crate::client::{Client, Start};
+use crate::client::Client;
 use crate::conditions::Conditions;
-use crate::consumer::{Consumer, ConsumerOptions};
 use crate::error::Error;
+use crate::fetch::Start;
 use crate::produced::Produced;
 use crate::target::Target;
 use seedlog_api::v1::{
@@ -48,7 +48,7 @@ impl TopicClient {
     }
 
     /// The handle for a new tail or consumer, which always keeps bookmarks.
-    pub(super) fn for_reader(&self) -> TopicClient {
+    pub(crate) fn for_reader(&self) -> TopicClient {
         self.with_bookmarks(self.cluster.bookmarks.clone().unwrap_or_default())
     }
 
@@ -124,16 +124,6 @@ impl TopicClient {
     pub async fn search(&self, request: SearchRequest) -> Result<SearchResponse, Error> {
         let request = &request;
         self.call(CallKind::READ, |client| async move { client.search(request.clone()).await }).await
-    }
-
-    /// Joins `group`, whose members share the partitions of the topic: see [`Consumer`].
-    ///
-    /// # Errors
-    /// If the topic does not exist, if the caller may not use topic or group, or if no node responds.
-    pub async fn consumer(&self, group: &str, options: ConsumerOptions) -> Result<Consumer, Error> {
-        let reader = self.for_reader();
-        let committed = reader.committed(group).await?;
-        Ok(Consumer::start(reader.topic_id(committed.id), committed.name, group, options))
     }
 
     /// All partitions, with the committed offsets of `group`. The group need not exist.

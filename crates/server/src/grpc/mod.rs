@@ -3,27 +3,30 @@
 
 pub(crate) mod admission;
 #[cfg(not(madsim))]
-pub(crate) mod health;
-pub(crate) mod leader_hint;
+mod health;
+mod leader_hint;
 #[cfg(not(madsim))]
-pub(crate) mod message_limit;
+mod message_limit;
 #[cfg(not(madsim))]
-pub(crate) mod quota_gate;
+mod quota_gate;
 #[cfg(not(madsim))]
-pub(crate) mod reflection;
+mod reflection;
 
-use crate::call::{self, Call, Method};
+use crate::access::{acls, users};
+use crate::call::{Call, CallStream, Method};
 use crate::diagnostics::Diagnostics;
-use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX};
-use crate::native;
-use crate::native::NativeState;
+use crate::diagnostics::backup_reports::report_backup;
+use crate::limits::{MESSAGE_BYTES_MAX, SMALL_REQUEST_BYTES_MAX, group_request_bytes_max};
 use crate::native::backup::backup;
 use crate::native::consume::PartitionConsumer;
 use crate::native::consume_stream::consume_stream;
 use crate::native::produce_stream::run_produce_stream;
 use crate::native::scrub::scrub;
+use crate::native::{self, NativeState};
+use crate::quotas;
 use crate::service::Service;
 use crate::stage::ServingNode;
+use crate::topics::defaults;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use prost::Message;
@@ -53,9 +56,9 @@ pub fn add_api_services(services: Services, node: ServingNode) -> Services {
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     #[cfg(not(madsim))]
-    let log = crate::grpc::message_limit::PerMethodSizeLimit(log);
+    let log = message_limit::PerMethodSizeLimit(log);
     #[cfg(not(madsim))]
-    let log = crate::grpc::quota_gate::QuotaGate { inner: log, service: service.clone() };
+    let log = quota_gate::QuotaGate { inner: log, service: service.clone() };
     let undecodable = move |path: &str| {
         if let Some(method) = Method::from_path(path) {
             service.begin_call(method, |_| None).end(Some(&ApiError::Malformed { what: String::new() }));
@@ -64,7 +67,7 @@ pub fn add_api_services(services: Services, node: ServingNode) -> Services {
     services
         .on_undecodable(Arc::new(undecodable))
         .add(log)
-        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(crate::limits::group_request_bytes_max()))
+        .add(GroupServiceServer::new(grpc.clone()).max_decoding_message_size(group_request_bytes_max()))
         .add(AdminServer::new(grpc).max_decoding_message_size(SMALL_REQUEST_BYTES_MAX))
 }
 
@@ -87,24 +90,16 @@ impl GrpcHandler {
         (service.in_call(&call), call)
     }
 
-    /// Handles a call with one request and one response. `waits` says whether it is a long poll.
-    async fn unary<Q: Message + Default, A>(
+    /// Handles a call with one request and one response.
+    async fn unary<Q: Message + Default, A: Message + Default>(
         &self,
         method: Method,
-        waits: bool,
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
-    ) -> (Service, Result<A, ApiError>) {
-        let (service, mut call) = self.begin(method, &request);
-        if waits {
-            call.mark_as_waiting();
-        }
-        let response = match decode_request(request) {
-            Ok(request) => run(&service, request).instrument(call.log_span()).await,
-            Err(malformed) => Err(malformed),
-        };
-        call.end(response.as_ref().err());
-        (service, response)
+    ) -> Reply<A> {
+        let (service, call) = self.begin(method, &request);
+        let response = run_call(&service, call, request, run).await?;
+        Ok(Response::new(wire(response)?))
     }
 
     /// As [`GrpcHandler::unary`], with a hint for clients that look for the leader.
@@ -114,7 +109,8 @@ impl GrpcHandler {
         request: Request<Q>,
         run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
     ) -> Reply<A> {
-        let (service, response) = self.unary(method, false, request, run).await;
+        let (service, call) = self.begin(method, &request);
+        let response = run_call(&service, call, request, run).await;
         leader_hint::reply_with_hint(&service, response)
     }
 
@@ -136,15 +132,31 @@ impl GrpcHandler {
             Err(malformed) => Err(malformed),
         };
         match responses {
-            Ok(responses) => Ok(Response::new(
-                wire_stream(call::CallStream::new(responses, Some(call)).map_err(Status::from)).boxed(),
-            )),
+            Ok(responses) => {
+                let responses = CallStream::new(responses, Some(call)).map_err(Status::from);
+                Ok(Response::new(wire_stream(responses).boxed()))
+            }
             Err(refused) => {
                 call.end(Some(&refused));
                 Err(refused.into())
             }
         }
     }
+}
+
+/// Decodes the request, runs its handler, and ends the call with the outcome.
+async fn run_call<Q: Message + Default, A>(
+    service: &Service,
+    call: Call,
+    request: Request<Q>,
+    run: impl AsyncFnOnce(&Service, Q) -> Result<A, ApiError>,
+) -> Result<A, ApiError> {
+    let response = match decode_request(request) {
+        Ok(request) => run(service, request).instrument(call.log_span()).await,
+        Err(malformed) => Err(malformed),
+    };
+    call.end(response.as_ref().err());
+    response
 }
 
 type Reply<M> = Result<Response<M>, Status>;
@@ -164,16 +176,18 @@ impl Log for GrpcHandler {
     }
 
     async fn consume(&self, request: Request<ConsumeRequest>) -> Reply<ConsumeResponse> {
-        let waits = request.get_ref().wait_ms > 0;
+        let (service, mut call) = self.begin(Method::Consume, &request);
+        if request.get_ref().wait_ms > 0 {
+            call.mark_as_waiting();
+        }
         let handler = async |service: &Service, request| native::consume::consume(service, &self.native, request).await;
-        let (_, response) = self.unary(Method::Consume, waits, request, handler).await;
-        Ok(Response::new(wire(response?)?))
+        let response = run_call(&service, call, request, handler).await?;
+        Ok(Response::new(wire(response)?))
     }
 
     async fn search(&self, request: Request<SearchRequest>) -> Reply<SearchResponse> {
         let handler = async |service: &Service, request| native::search::search(service, &self.native, request).await;
-        let (_, response) = self.unary(Method::Search, false, request, handler).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::Search, request, handler).await
     }
 
     async fn consume_stream(&self, request: Request<ConsumeRequest>) -> Reply<ResponseStream<ConsumeResponse>> {
@@ -206,7 +220,8 @@ impl Log for GrpcHandler {
 
     async fn get_servers(&self, request: Request<GetServersRequest>) -> Reply<GetServersResponse> {
         let handler = async |service: &Service, _| native::servers::get_servers(service, &self.diagnostics).await;
-        let (service, response) = self.unary(Method::GetServers, false, request, handler).await;
+        let (service, call) = self.begin(Method::GetServers, &request);
+        let response = run_call(&service, call, request, handler).await;
         let Err(ApiError::PermissionDenied { what }) = response else { return Ok(Response::new(wire(response?)?)) };
         // The client of *Distributed Services with Go* waits forever if its resolver gets an error here. Give it this
         // node's address instead, so that it makes its actual call and sees the refusal there.
@@ -246,11 +261,11 @@ impl Admin for GrpcHandler {
     }
 
     async fn get_topic_defaults(&self, request: Request<GetTopicDefaultsRequest>) -> Reply<GetTopicDefaultsResponse> {
-        self.unary_with_hint(Method::GetTopicDefaults, request, crate::topics::defaults::get_topic_defaults).await
+        self.unary_with_hint(Method::GetTopicDefaults, request, defaults::get_topic_defaults).await
     }
 
     async fn set_topic_defaults(&self, request: Request<SetTopicDefaultsRequest>) -> Reply<SetTopicDefaultsResponse> {
-        self.unary_with_hint(Method::SetTopicDefaults, request, crate::topics::defaults::set_topic_defaults).await
+        self.unary_with_hint(Method::SetTopicDefaults, request, defaults::set_topic_defaults).await
     }
 
     async fn delete_topic(&self, request: Request<DeleteTopicRequest>) -> Reply<DeleteTopicResponse> {
@@ -266,23 +281,23 @@ impl Admin for GrpcHandler {
     }
 
     async fn set_user(&self, request: Request<SetUserRequest>) -> Reply<SetUserResponse> {
-        self.unary_with_hint(Method::SetUser, request, crate::access::users::set_user).await
+        self.unary_with_hint(Method::SetUser, request, users::set_user).await
     }
 
     async fn list_users(&self, request: Request<ListUsersRequest>) -> Reply<ListUsersResponse> {
-        self.unary_with_hint(Method::ListUsers, request, crate::access::users::list_users).await
+        self.unary_with_hint(Method::ListUsers, request, users::list_users).await
     }
 
     async fn delete_user(&self, request: Request<DeleteUserRequest>) -> Reply<DeleteUserResponse> {
-        self.unary_with_hint(Method::DeleteUser, request, crate::access::users::delete_user).await
+        self.unary_with_hint(Method::DeleteUser, request, users::delete_user).await
     }
 
     async fn set_quota(&self, request: Request<SetQuotaRequest>) -> Reply<SetQuotaResponse> {
-        self.unary_with_hint(Method::SetQuota, request, crate::quotas::set_quota).await
+        self.unary_with_hint(Method::SetQuota, request, quotas::set_quota).await
     }
 
     async fn list_quotas(&self, request: Request<ListQuotasRequest>) -> Reply<ListQuotasResponse> {
-        self.unary_with_hint(Method::ListQuotas, request, crate::quotas::list_quotas).await
+        self.unary_with_hint(Method::ListQuotas, request, quotas::list_quotas).await
     }
 
     async fn list_clients(&self, request: Request<ListClientsRequest>) -> Reply<ListClientsResponse> {
@@ -297,19 +312,19 @@ impl Admin for GrpcHandler {
     }
 
     async fn create_acls(&self, request: Request<CreateAclsRequest>) -> Reply<CreateAclsResponse> {
-        self.unary_with_hint(Method::CreateAcls, request, crate::access::acls::create_acls).await
+        self.unary_with_hint(Method::CreateAcls, request, acls::create_acls).await
     }
 
     async fn list_acls(&self, request: Request<ListAclsRequest>) -> Reply<ListAclsResponse> {
-        self.unary_with_hint(Method::ListAcls, request, crate::access::acls::list_acls).await
+        self.unary_with_hint(Method::ListAcls, request, acls::list_acls).await
     }
 
     async fn delete_acls(&self, request: Request<DeleteAclsRequest>) -> Reply<DeleteAclsResponse> {
-        self.unary_with_hint(Method::DeleteAcls, request, crate::access::acls::delete_acls).await
+        self.unary_with_hint(Method::DeleteAcls, request, acls::delete_acls).await
     }
 
     async fn check_access(&self, request: Request<CheckAccessRequest>) -> Reply<CheckAccessResponse> {
-        self.unary_with_hint(Method::CheckAccess, request, crate::access::acls::check_access).await
+        self.unary_with_hint(Method::CheckAccess, request, acls::check_access).await
     }
 
     async fn remove_server(&self, request: Request<RemoveServerRequest>) -> Reply<RemoveServerResponse> {
@@ -344,25 +359,20 @@ impl Admin for GrpcHandler {
     }
 
     async fn report_backup(&self, request: Request<ReportBackupRequest>) -> Reply<ReportBackupResponse> {
-        let report = async |service: &Service, request| {
-            crate::diagnostics::backup_reports::report_backup(service, &self.diagnostics, request)
-        };
-        let (_, response) = self.unary(Method::ReportBackup, false, request, report).await;
-        Ok(Response::new(wire(response?)?))
+        let report = async |service: &Service, request| report_backup(service, &self.diagnostics, request);
+        self.unary(Method::ReportBackup, request, report).await
     }
 
     async fn set_log_levels(&self, request: Request<SetLogLevelsRequest>) -> Reply<SetLogLevelsResponse> {
         let set =
             async |service: &Service, request| native::diagnose::set_log_levels(service, &self.diagnostics, request);
-        let (_, response) = self.unary(Method::SetLogLevels, false, request, set).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::SetLogLevels, request, set).await
     }
 
     async fn diagnose(&self, request: Request<DiagnoseRequest>) -> Reply<DiagnoseResponse> {
         let handler =
             async |service: &Service, request| native::diagnose::diagnose(service, &self.diagnostics, request).await;
-        let (_, response) = self.unary(Method::Diagnose, false, request, handler).await;
-        Ok(Response::new(wire(response?)?))
+        self.unary(Method::Diagnose, request, handler).await
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Reply<Self::ScrubStream> {

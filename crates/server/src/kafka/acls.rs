@@ -3,10 +3,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::access::change_access;
-use crate::access::check_bindings_apply;
-use crate::access::read_access;
-use crate::access::required_acl;
+use crate::access::{change_access, check_bindings_apply, read_access, required_acl};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{
@@ -80,10 +77,10 @@ pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> Delete
     let by_filter = deleted.await.unwrap_or_else(|error| vec![Err(error.into()); request.filters.len()]);
     handler.charge_memory(by_filter.iter().flatten().flatten().count() * ELEMENT_BYTES).await;
 
-    let deleted = |binding| DeletedAcl { result: AclResult::default(), binding };
+    let to_deleted = |binding| DeletedAcl { result: AclResult::default(), binding };
     let results = by_filter.into_iter().map(|found| DeletedAcls {
         result: acl_result(handler, found.as_ref().err()),
-        acls: found.into_iter().flatten().map(deleted).collect(),
+        acls: found.into_iter().flatten().map(to_deleted).collect(),
     });
     DeleteAclsResponse { throttle_time_ms: 0, results: results.collect() }
 }

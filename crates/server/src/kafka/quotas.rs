@@ -3,8 +3,7 @@
 use super::error::KafkaError;
 use super::frame::ELEMENT_BYTES;
 use super::handler::Handler;
-use crate::quotas::change_quotas;
-use crate::quotas::read_quotas;
+use crate::quotas::{change_quotas, read_quotas};
 use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
@@ -119,8 +118,8 @@ pub async fn alter(handler: &Handler, request: AlterClientQuotasRequest) -> Alte
         }
     }
 
-    let is_committed = denial.is_none() && !request.validate_only;
-    let commit_failure = if is_committed { change_quotas(&handler.service, changes).await.err() } else { None };
+    let should_commit = denial.is_none() && !request.validate_only;
+    let commit_failure = if should_commit { change_quotas(&handler.service, changes).await.err() } else { None };
     let to_kafka = |error: &ApiError| KafkaError::from(error.clone()).for_cluster().for_controller_api();
     let entries = request.entries.into_iter().zip(failures).map(|(alteration, failure)| {
         let failure = denial.as_ref().map(to_kafka).or(failure).or(commit_failure.as_ref().map(to_kafka));

@@ -1,11 +1,12 @@
 //! Decides which node serves a consumer, by naming a preferred read replica in the response to a fetch (KIP-392).
 //!
 //! The leader sends a consumer with a `client.rack` to a follower in that rack. It sends a consumer without one to the
-//! followers while it is far behind, so that it does not saturate the network link that the leader needs for replication.
+//! followers while it is far behind, so that it does not saturate the network link that the leader needs for
+//! replication.
 //!
-//! A follower sends a consumer back to the leader once it has caught up, unless they share a rack, and sends all consumers
-//! back when it has fallen behind itself. It names the leader instead of returning an error, after which franz-go would
-//! stay.
+//! A follower sends a consumer back to the leader once it has caught up, unless they share a rack, and sends all
+//! consumers back when it has fallen behind itself. It names the leader instead of returning an error, after which
+//! franz-go would stay.
 
 use super::KafkaState;
 use super::brokers::{Brokers, single_address};
@@ -28,13 +29,14 @@ const REDIRECT_FROM_VERSION: i16 = 11;
 const BACKLOG_BYTES_MIN: u64 = 8 << 20;
 /// The minimum time between two redirects of the same partition to a follower, on one connection.
 const REDIRECT_INTERVAL_MIN: Duration = Duration::from_secs(60);
-/// How long the redirects of backlogs are suspended after a client comes back at the same offset, which suggests that it
-/// cannot reach the followers.
+/// How long the redirects of backlogs are suspended after a client comes back at the same offset, which suggests that
+/// it cannot reach the followers.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(900);
 /// How long a follower serves a partition after its consumer has reached the end, or has ignored a redirect. librdkafka
 /// pauses for half a second when it returns, which a consumer that stops at the end should not have to wait for.
 const RETURN_DELAY: Duration = Duration::from_secs(1);
-/// A consumer that ignores its return to the leader fetches again at once. After this long, it has come for a new replay.
+/// A consumer that ignores its return to the leader fetches again at once. After this long, it has come for a new
+/// replay.
 const NEW_VISIT_AFTER: Duration = Duration::from_secs(5);
 /// The memory of a partition in [`Redirects`].
 const REDIRECT_BYTES: usize = 64;
@@ -63,7 +65,7 @@ struct SentRedirect {
 
 /// What a fetch asks of one partition.
 #[derive(Clone, Copy)]
-pub struct PartitionRead {
+pub struct RequestedRead {
     pub id: PartitionId,
     pub number: u32,
     pub declared_factor: Option<u16>,
@@ -78,12 +80,13 @@ pub enum ReadRoute {
     ToRack(Followers),
     /// To followers, if they have a backlog.
     ToFollowers(Followers),
-    /// To the leader, if they have caught up. A consumer that is far behind in total has rewound, or is still replaying.
+    /// To the leader, if they have caught up. A consumer that is far behind in total has rewound, or is still
+    /// replaying.
     ToLeader {
         is_far_behind: bool,
     },
     /// To the leader, because this node has fallen behind.
-    Away,
+    AllToLeader,
 }
 
 pub struct Followers {
@@ -118,7 +121,7 @@ impl ReadRoute {
             return ReadRoute::Stay;
         }
         if monitor.has_fallen_behind() {
-            return ReadRoute::Away;
+            return ReadRoute::AllToLeader;
         }
         if monitor.rack() == Some(rack) {
             return ReadRoute::Stay;
@@ -146,8 +149,9 @@ impl ReadRoute {
 
 impl Followers {
     /// Picks round-robin. A client sends one fetch at a time to each broker, so it can then process one response while
-    /// another follower reads the next. The Java client ignores a broker that is not an online replica of the partition.
-    fn pick(&self, kafka: &KafkaState, read: PartitionRead) -> Option<i32> {
+    /// another follower reads the next. The Java client ignores a broker that is not an online replica of the
+    /// partition.
+    fn pick(&self, kafka: &KafkaState, read: RequestedRead) -> Option<i32> {
         let mut usable = self.brokers.replicas(read.declared_factor, read.number);
         usable.retain(|id| self.ids.contains(id) && self.brokers.is_listed(*id));
         usable.sort_unstable();
@@ -158,15 +162,16 @@ impl Followers {
 
 impl Redirects {
     /// The broker that should serve the partition. `None` if this node does.
-    pub fn target(&mut self, handler: &Handler, route: &ReadRoute, read: PartitionRead) -> Option<i32> {
+    pub fn target(&mut self, handler: &Handler, route: &ReadRoute, read: RequestedRead) -> Option<i32> {
         let Handler { service, kafka, .. } = handler;
         let planned = self.returns.get(&read.id).copied();
+        // A return that has been sent is due again if the consumer has ignored it.
         let is_due =
             matches!(planned, Some(Return::CaughtUpAt(at) | Return::SentAt(at)) if at.elapsed() >= RETURN_DELAY);
         let is_new_visit = matches!(planned, Some(Return::SentAt(at)) if at.elapsed() >= NEW_VISIT_AFTER);
         match route {
             ReadRoute::ToRack(followers) => self.send_to_follower(kafka, followers, read),
-            ReadRoute::ToFollowers(followers) if read.backlog_bytes > 0 && !self.has_failed(read) => {
+            ReadRoute::ToFollowers(followers) if read.backlog_bytes > 0 && !self.detect_failure(read) => {
                 self.send_to_follower(kafka, followers, read)
             }
             ReadRoute::ToLeader { is_far_behind } if (*is_far_behind || is_new_visit) && read.backlog_bytes > 0 => {
@@ -174,7 +179,7 @@ impl Redirects {
                 None
             }
             ReadRoute::ToLeader { .. } if is_due => self.send_to_leader(service, read.id),
-            ReadRoute::Away if is_due || planned.is_none() => self.send_to_leader(service, read.id),
+            ReadRoute::AllToLeader if is_due || planned.is_none() => self.send_to_leader(service, read.id),
             _ => None,
         }
     }
@@ -189,7 +194,7 @@ impl Redirects {
                     self.returns.entry(partition).or_insert(caught_up);
                 }
             }
-            ReadRoute::Away => {}
+            ReadRoute::AllToLeader => {}
             ReadRoute::ToRack(_) | ReadRoute::ToFollowers(_) => {
                 self.sent.retain(|_, sent| sent.at.elapsed() < PAUSE_AFTER_FAILURE);
             }
@@ -197,14 +202,15 @@ impl Redirects {
         self.charge = service.caller().account.charge((self.sent.len() + self.returns.len()) * REDIRECT_BYTES);
     }
 
-    fn has_failed(&mut self, read: PartitionRead) -> bool {
+    /// Notes a client that comes back at the offset of its redirect, and returns whether redirects are suspended.
+    fn detect_failure(&mut self, read: RequestedRead) -> bool {
         if self.sent.get(&read.id).is_some_and(|sent| sent.offset == read.offset) {
             self.failed_at = Some(clock::now());
         }
         self.failed_at.is_some_and(|at| at.elapsed() < PAUSE_AFTER_FAILURE)
     }
 
-    fn send_to_follower(&mut self, kafka: &KafkaState, followers: &Followers, read: PartitionRead) -> Option<i32> {
+    fn send_to_follower(&mut self, kafka: &KafkaState, followers: &Followers, read: RequestedRead) -> Option<i32> {
         if self.sent.get(&read.id).is_some_and(|sent| sent.at.elapsed() < REDIRECT_INTERVAL_MIN) {
             return None;
         }

@@ -5,11 +5,9 @@ use super::duplicates::{DuplicateKeys, distinct};
 use super::error::KafkaError;
 use super::handler::Handler;
 use super::topic_id::{ResolvedTopic, resolve_uuid, uuid};
-use crate::native;
 use crate::topics::trim::trim_partition;
 use futures_util::future::join_all;
 use seedlog_api::ApiError;
-use seedlog_api::v1::DeleteTopicRequest;
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
 use seedlog_kafka::messages::{
@@ -84,8 +82,8 @@ async fn delete_one(handler: &Handler, asked: &TopicToDelete) -> Result<TopicToD
     let opened = handler.open(Permission::DELETE, &name).await?;
     let current = handler.confirmed_topic(&opened).await?;
     let id = id.unwrap_or(current.id());
-    native::topics::delete_topic(&handler.service, DeleteTopicRequest { topic: name.clone(), topic_id: Some(id) })
-        .await?;
+    let deleted = opened.topic(Some(id)).await?.delete().await;
+    deleted.map_err(|error| handler.service.propose_error(error, &name))?;
     Ok(TopicToDelete { name: Some(name), id: uuid(&handler.service, id) })
 }
 

@@ -1,6 +1,7 @@
 //! The calls of `log.v1.AdminService` that change the cluster: its members, its leader and its feature level.
 
-use crate::native::servers;
+use crate::ids::format_node_id;
+use super::servers;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -13,8 +14,7 @@ use seedlog_state::FeatureLevel;
 /// Removes a node from the membership.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be
-/// removed.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be removed.
 pub async fn remove_server(service: &Service, request: RemoveServerRequest) -> Result<RemoveServerResponse, ApiError> {
     let membership = service.open_cluster()?.membership();
     let node_id = servers::parse_node_id(&request.id)?;
@@ -39,8 +39,7 @@ pub async fn raise_feature_level(
 /// Transfers the leadership to the given voter, or lets the leader choose one if the id is empty.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the leadership may or may not
-/// have moved.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the leadership may or may not have moved.
 pub async fn transfer_leader(
     service: &Service,
     request: TransferLeaderRequest,
@@ -54,14 +53,13 @@ pub async fn transfer_leader(
     membership.transfer_leader(to).await.map_err(|error| service.membership_error(error, to))?;
     // If the request named no node, this node learns the new leader only when that leader contacts it.
     let leader = to.or_else(|| service.monitor().status().leader_id.filter(|now| Some(*now) != before));
-    Ok(TransferLeaderResponse { id: leader.map(crate::ids::format_node_id).unwrap_or_default() })
+    Ok(TransferLeaderResponse { id: leader.map(format_node_id).unwrap_or_default() })
 }
 
 /// Replaces a member by another node.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be
-/// replaced.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the node may or may not be replaced.
 pub async fn replace_server(
     service: &Service,
     request: ReplaceServerRequest,
@@ -78,7 +76,7 @@ pub async fn replace_server(
 /// Looks up a replacement node in gossip, checks that it is alive and belongs to this cluster, and returns its
 /// address. Returns `None` if it is already a member.
 fn address_to_add(service: &Service, node_id: u64) -> Result<Option<Peer>, ApiError> {
-    let id = crate::ids::format_node_id(node_id);
+    let id = format_node_id(node_id);
     let known = service.gossip_servers().into_iter().find(|known| known.id == id);
     let is_member = service.monitor().status().members.iter().any(|member| member.node_id == node_id);
     let refused = |what: String| ApiError::ChangeRefused { what: format!("node {id} {what}") };

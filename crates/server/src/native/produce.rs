@@ -1,13 +1,11 @@
 //! `log.v1.Produce`: checks a request, finds its partition, and appends its records.
 
+use super::NativeState;
+use super::partitioning::{self, RoundRobin};
 use crate::batches::decode::inspect_batch;
 use crate::batches::valid_batch::ValidBatch;
 use crate::error::malformed;
-use crate::native::NativeState;
-use crate::native::partitioning::{self, RoundRobin};
-use crate::service::Service;
-use crate::service::bookmark_message;
-use crate::service::{AuthorizedTopic, TargetPartition};
+use crate::service::{AuthorizedTopic, Service, TargetPartition, bookmark_message};
 use crate::write::Write;
 use seedlog_api::v1::{ProduceRequest, ProduceResponse, RegisterProducerRequest, RegisterProducerResponse};
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX, DEFAULT_TOPIC, encode};
@@ -40,8 +38,7 @@ pub(crate) struct ValidProduceRequest<'a> {
 /// committed.
 ///
 /// # Errors
-/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be
-/// in the log.
+/// Any [`ApiError`]. After [`ApiError::OutcomeUnknown`] the records may or may not be in the log.
 pub async fn produce(
     service: &Service,
     native: &NativeState,
@@ -75,7 +72,7 @@ pub async fn register_producer(
     service: &Service,
     RegisterProducerRequest {}: RegisterProducerRequest,
 ) -> Result<RegisterProducerResponse, ApiError> {
-    Ok(RegisterProducerResponse { producer_id: service.open_producer().await? })
+    Ok(RegisterProducerResponse { producer_id: service.register_producer().await? })
 }
 
 /// Checks the bookmarks, the fields and the records of a request to the topic `opened`.
@@ -136,19 +133,20 @@ impl ValidProduceRequest<'_> {
         let conditions = &self.append.conditions;
         let producer = self.append.batch.producer();
         let fits_new_topic = self.valid.check_for(None, self.service);
-        let suits_new_topic = fits_new_topic.is_ok()
+        let may_create_topic = fits_new_topic.is_ok()
             && self.topic_id.is_none()
             && conditions.mirror_claim.is_none()
             && self.partition.unwrap_or(0) == 0
             && conditions.expected_offset.unwrap_or(0) == 0
             && producer.is_none_or(|producer| producer.sequence == 0);
 
-        let topic = if suits_new_topic {
+        let topic = if may_create_topic {
             self.opened.confirmed_or_created(1, producer.map(|producer| producer.id)).await
         } else {
             self.opened.confirmed(self.topic_id).await
         };
         if matches!(topic, Err(ApiError::UnknownTopic { .. })) {
+            // An invalid batch is the more useful error, since it also prevents the creation of the topic.
             fits_new_topic?;
         }
         self.target_in(&topic?).await
@@ -171,7 +169,7 @@ impl ValidProduceRequest<'_> {
         }
 
         let of_keys = move |batch| partitioning::of_keys(&batch, partitions, DECOMPRESSED_BYTES_MAX);
-        let number = inspect_batch(&self.service, batch.clone(), of_keys).await?;
+        let number = inspect_batch(self.service, batch.clone(), of_keys).await?;
         let number = number.unwrap_or_else(|| self.round_robin.next(topic.id(), partitions));
         self.opened.partition_of(topic, Some(number))
     }
@@ -192,15 +190,14 @@ fn parse_append(request: ProduceRequest) -> Result<Append, ApiError> {
     }
 
     let producer = producer(&request)?;
-    let batch = match (request.record.as_slice(), &request.records[..], request.batch.is_empty()) {
-        ([], [], true) if gap > 0 => Batch::empty(),
-        ([], [], true) => return Err(ApiError::EmptyRequest),
-        ([], [], false) => Batch::parse(request.batch)?,
-        (records, [], true) | ([], records, true) => {
-            encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer)
-        }
-        (_, _, true) => return Err(ApiError::RecordAndRecords),
-        (_, _, false) => return Err(malformed("the request has a batch and records: set one of them")),
+    let has_batch = !request.batch.is_empty();
+    let batch = match (request.record.as_slice(), &request.records[..]) {
+        ([], []) if has_batch => Batch::parse(request.batch)?,
+        _ if has_batch => return Err(malformed("the request has a batch and records: set one of them")),
+        ([], []) if gap > 0 => Batch::empty(),
+        ([], []) => return Err(ApiError::EmptyRequest),
+        (records, []) | ([], records) => encode(records, clock::wall_ms(), Compression::None)?.with_producer(producer),
+        _ => return Err(ApiError::RecordAndRecords),
     };
     // Only the Kafka handler checks the permission for a transactional id.
     if batch.is_transactional() {
@@ -362,9 +359,11 @@ mod tests {
     #[cfg(feature = "http")]
     #[tokio::test]
     async fn a_write_that_the_node_sent_to_a_deleted_topic_goes_to_the_current_one() {
+        use crate::stage::ServingNode;
+        use crate::testing::serving;
         use seedlog_state::{Command, Outcome};
 
-        let crate::ServingNode { service, native, .. } = crate::testing::serving().await;
+        let ServingNode { service, native, .. } = serving().await;
         let write = || produce(&service, &native, ProduceRequest { topic: "orders".into(), ..one(record(1)) });
         let old_id = write().await.unwrap().topic_id;
         // The deletion is proposed first, and is not applied yet when the write looks for its topic.

@@ -1,10 +1,10 @@
-//! `SurveyServers` in `log.v1.AdminService`, which collects what each member says of itself, and this node's own reports
-//! to the others.
+//! `SurveyServers` in `log.v1.AdminService`, which collects what each member says of itself, and this node's own
+//! reports to the others.
 
+use crate::ids::format_node_id;
 use super::clients::own_clients;
+use super::servers::{known_servers, use_callers_addrs};
 use crate::diagnostics::Diagnostics;
-use crate::native::servers::known_servers;
-use crate::native::servers::use_callers_addrs;
 use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;
@@ -37,7 +37,7 @@ pub async fn survey_servers(
     for (member, report) in peer_reports {
         match report {
             PeerReport::Given(report) => survey.reports.push(report),
-            PeerReport::Outdated => survey.outdated_ids.push(crate::format_node_id(member.node_id)),
+            PeerReport::Outdated => survey.outdated_ids.push(format_node_id(member.node_id)),
             PeerReport::Missing => {}
         }
     }

@@ -5,13 +5,11 @@ use super::args::ConsumeArgs;
 use super::decode::{RecordDecoder, names_schema};
 use super::quota::PrintQuota;
 use super::show::RecordLayout;
-use super::source::partition_starts;
+use super::start::partition_starts;
 use super::until::EndPosition;
-use crate::args::StartPosition;
-use crate::args::moment;
+use crate::args::{StartPosition, moment};
 use crate::failure::{Failure, INTERRUPTED};
-use crate::output::progress;
-use crate::output::{StdoutState, counted};
+use crate::output::{StdoutState, counted, progress};
 use crate::printable;
 use crate::process::signals::Signals;
 use seedlog_client::{Bookmarks, SearchRange, SearchRequest, SearchResponse, TopicClient};
@@ -80,7 +78,9 @@ impl TopicSearch {
         let client = client.with_bookmarks(Bookmarks::default());
         let topic = client.info().await.map_err(|error| Failure::call(&addr, error))?;
         let client = client.topic_id(topic.id);
-        args.until.map_or(Ok(()), |until| until.check_is_no_unix_time(&topic))?;
+        if let Some(until) = args.until {
+            until.check_is_no_unix_time(&topic)?;
+        }
 
         let now_ms = clock::wall_ms();
         let mut request = SearchRequest {
