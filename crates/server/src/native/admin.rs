@@ -1,7 +1,7 @@
 //! The calls of `log.v1.AdminService` that change the cluster: its members, its leader and its feature level.
 
-use crate::ids::format_node_id;
 use super::servers;
+use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{

@@ -1,10 +1,10 @@
 //! `SurveyServers` in `log.v1.AdminService`, which collects what each member says of itself, and this node's own
 //! reports to the others.
 
-use crate::ids::format_node_id;
 use super::clients::own_clients;
 use super::servers::{known_servers, use_callers_addrs};
 use crate::diagnostics::Diagnostics;
+use crate::ids::format_node_id;
 use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;
