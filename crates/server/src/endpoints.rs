@@ -89,7 +89,7 @@ impl Endpoints {
         spawn_restarting("announcements", move || exchange_usage(service.clone()));
         #[cfg(feature = "http")]
         spawn_samplers(&node);
-        stage.send(NodeStage::Serving(node));
+        stage.send(NodeStage::Serving(Arc::new(node)));
     }
 
     /// What a gRPC listener serves.

@@ -30,7 +30,7 @@ pub enum NodeStage {
         /// The progress of repairs during startup, for `/metrics`.
         counters: RepairCounters,
     },
-    Serving(ServingNode),
+    Serving(Arc<ServingNode>),
 }
 
 #[cfg(feature = "http")]

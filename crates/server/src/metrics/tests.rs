@@ -184,7 +184,7 @@ async fn a_starting_node_shows_that_it_is_not_ready_and_its_counters() {
 
 #[tokio::test]
 async fn other_tasks_run_between_the_pages_of_many_scrapes() {
-    let stage = NodeStage::Serving(serving().await);
+    let stage = NodeStage::Serving(serving().await.into());
     let scrapes: Vec<_> = (0..50).map(|_| seedlog_runtime::spawn(scrape(stage.clone()))).collect();
     let mut before = 0;
     while before < scrapes.len() {
@@ -199,7 +199,7 @@ async fn other_tasks_run_between_the_pages_of_many_scrapes() {
 async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
     let node = serving().await;
     let service = &node.service;
-    let text = scrape(NodeStage::Serving(node.clone())).await;
+    let text = scrape(NodeStage::Serving(node.clone().into())).await;
     check(&text, &[&FROM_THE_START_ON[..], &WITH_A_LOG[..]].concat());
     let labels = format!("node_id=\"{:016x}\",cluster_id=\"{:032x}\"", 0xA, 0xC);
     assert!(text.contains(&format!("seedlog_node_info{{{labels}}} 1\n")), "{text}");
@@ -223,7 +223,7 @@ async fn a_serving_node_shows_its_position_and_the_repairs_of_its_log() {
         assert_eq!(value(&text, name), wanted as f64, "{name}: {text}");
     }
     service.stopping().set();
-    assert_eq!(value(&scrape(NodeStage::Serving(node.clone())).await, "seedlog_ready"), 0.0);
+    assert_eq!(value(&scrape(NodeStage::Serving(node.clone().into())).await, "seedlog_ready"), 0.0);
     service.open_cluster().unwrap().shutdown().await;
 }
 
@@ -243,7 +243,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
     for tries in 1..3 {
         let (scrubbed, lost) = service.open_cluster().unwrap().scrub(|_| {}).await.unwrap();
         assert_eq!((scrubbed.damaged, scrubbed.repaired, lost.len()), (1, 0, 1), "{lost:?}");
-        let text = scrape(NodeStage::Serving(node.clone())).await;
+        let text = scrape(NodeStage::Serving(node.clone().into())).await;
         assert_eq!(value(&text, "seedlog_scrub_damaged_segments_total"), f64::from(tries));
         assert!(value(&text, "seedlog_live_repairs_abandoned_total") >= f64::from(tries), "{text}");
         assert_eq!(value(&text, "seedlog_live_repaired_segments_total"), 0.0);
@@ -255,7 +255,7 @@ async fn damage_that_cannot_be_repaired_counts_in_each_scrub() {
 async fn a_scrub_counts_once_however_often_the_metrics_are_read() {
     let node = serving().await;
     let service = &node.service;
-    let seen = async || scrape(NodeStage::Serving(node.clone())).await;
+    let seen = async || scrape(NodeStage::Serving(node.clone().into())).await;
     let (scrubbed, _) = service.open_cluster().unwrap().scrub(|_| {}).await.unwrap();
     for _ in 0..2 {
         let after = seen().await;
@@ -280,18 +280,18 @@ async fn calls_are_counted_by_method_and_code_and_timed() {
     };
     let json = "application/json";
     let two = r#"{"records":[{"value_text":"one"},{"value_text":"two"}]}"#;
-    ask(NodeStage::Serving(node.clone()), request("POST", "/v1/topics/default/records", two), json).await;
-    ask(NodeStage::Serving(node.clone()), request("GET", "/v1/topics/default/records?offset=1", ""), json).await;
+    ask(NodeStage::Serving(node.clone().into()), request("POST", "/v1/topics/default/records", two), json).await;
+    ask(NodeStage::Serving(node.clone().into()), request("GET", "/v1/topics/default/records?offset=1", ""), json).await;
     let hosts = AllowedHosts::new(([127, 0, 0, 1], 8080).into(), &[]);
     for (method, uri, body) in
         [("POST", "/v1/topics/default/records", "{"), ("GET", "/v1/topics/default/records?offset=9", "")]
     {
-        let refused = routes::handle(NodeStage::Serving(node.clone()), &hosts, request(method, uri, body)).await;
+        let refused = routes::handle(NodeStage::Serving(node.clone().into()), &hosts, request(method, uri, body)).await;
         assert!(refused.status().is_client_error());
     }
     let traceparent = format!("00-{:032x}-{:016x}-01", 0xABC, 1);
     drop(service.begin_call(Method::Produce, |name| (name == TRACEPARENT).then_some(&*traceparent)));
-    let text = scrape(NodeStage::Serving(node.clone())).await;
+    let text = scrape(NodeStage::Serving(node.clone().into())).await;
     for (name, wanted) in [
         (r#"seedlog_requests_total{method="Produce",code="OK"}"#, 1.0),
         (r#"seedlog_requests_total{method="Produce",code="INVALID_ARGUMENT"}"#, 1.0),
@@ -320,7 +320,7 @@ async fn the_older_format_has_the_same_metrics() {
     let node = serving().await;
     let service = &node.service;
     let request = Request::get("/metrics").header(header::ACCEPT, "text/plain").body(Body::empty()).unwrap();
-    let text = ask(NodeStage::Serving(node.clone()), request, "text/plain; version=0.0.4").await;
+    let text = ask(NodeStage::Serving(node.clone().into()), request, "text/plain; version=0.0.4").await;
     let kinds = described(&text, "# TYPE ");
     for (name, kind) in [&FROM_THE_START_ON[..], &WITH_A_LOG[..]].concat() {
         let wanted = match kind {
@@ -347,7 +347,7 @@ async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
     partition.produce(vec!["a".into(), "b".into(), "c".into()]).await.unwrap();
     let tail = service.usage().traffic.begin_tail(partition.id());
     tail.set_next_offset(1);
-    let text = scrape(NodeStage::Serving(node.clone())).await;
+    let text = scrape(NodeStage::Serving(node.clone().into())).await;
     assert_eq!(text.matches("{topic=").count(), 7 * (NAMED_TOPICS_MAX + 1));
     for (name, wanted) in [
         ("seedlog_topics", 202.0),
@@ -360,7 +360,7 @@ async fn the_newest_topics_are_summed_and_partitions_come_on_request() {
         assert_eq!(value(&text, name), wanted, "{name}");
     }
     let request = Request::get("/metrics?topic=t201").body(Body::empty()).unwrap();
-    let text = ask(NodeStage::Serving(node.clone()), request, "application/openmetrics-text").await;
+    let text = ask(NodeStage::Serving(node.clone().into()), request, "application/openmetrics-text").await;
     assert_eq!(value(&text, r#"seedlog_partition_next_offset{topic="t201",partition="1"}"#), 3.0);
     service.open_cluster().unwrap().shutdown().await;
 }
