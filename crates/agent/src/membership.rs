@@ -52,7 +52,7 @@ pub async fn stop_on_conflict(node: Node, mut member_updates: watch::Receiver<Ar
 
         for peer in names::live_nodes(&members).filter(|peer| FeatureLevel(peer.level) < FeatureLevel::PEER_MIN) {
             let too_old = StartError::PeerTooOld { name: peer.name.clone(), version: peer.version.clone() };
-            if has_joined(peer, &members.me) && started_at.elapsed() < STARTUP_PERIOD {
+            if started_at.elapsed() < STARTUP_PERIOD && is_fellow_member(&node, peer, &members.me) {
                 return node.fail(too_old);
             }
             if reported.insert(peer.node_id) {
@@ -65,8 +65,14 @@ pub async fn stop_on_conflict(node: Node, mut member_updates: watch::Receiver<Ar
     }
 }
 
-fn has_joined(peer: &Member, me: &Member) -> bool {
-    peer.cluster_id == me.cluster_id && !peer.joining
+/// A removed node still gossips as a part of its cluster, so the membership decides. A joining node has none yet.
+fn is_fellow_member(node: &Node, peer: &Member, me: &Member) -> bool {
+    if me.joining {
+        let is_old_cluster = FeatureLevel(peer.cluster_level) < FeatureLevel::PEER_MIN;
+        return peer.cluster_id == me.cluster_id && !peer.joining && is_old_cluster;
+    }
+    let status = node.monitor().status();
+    status.level < FeatureLevel::PEER_MIN && status.members.iter().any(|member| member.node_id == peer.node_id)
 }
 
 /// Stops a joining node if another node turns out to have its name. Startup checks this too, but gossip may report the

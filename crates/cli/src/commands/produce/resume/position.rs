@@ -37,7 +37,7 @@ pub async fn bookmark_after_run(client: &TopicClient, state: &ResumeState) -> Re
     match client.describe().await {
         Ok(described) => Ok(described.bookmark),
         Err(error) if error.is_other_history() => Err(Failure::new(
-            "the client was rolled back to an earlier copy of its data, and may have lost acknowledged lines; run the \
+            "the cluster was rolled back to an earlier copy of its data, and may have lost acknowledged lines; run the \
              command again",
         )),
         Err(_) => Ok(None),
