@@ -106,6 +106,8 @@ impl RestorePoint {
             return Err(self.not_covered(WhyNotCovered::RecordsInGap { count, from_ms, to_ms }));
         }
 
+        // Unlike the check of the records, this one lets `from_ms + 1` pass, the first time that includes the whole
+        // chunk. Such a restore can lack only the changes that were made in the chunk's last millisecond.
         let mut chunk = info.read(target).await?;
         if let Some(following) = following
             && info.has_gap_until(following)
@@ -235,6 +237,8 @@ fn resolve_partition(topic: &TopicInfo, number: Option<u32>, offset: u64) -> Res
 fn cut_at_offset(chunk: &mut Chunk, id: PartitionId, offset: u64, following_offset: u64) -> Result<(), WhyNotCovered> {
     // The offsets that the last remaining entry adds to the partition.
     let mut batch = 0..next_offset(&chunk.before.state, id);
+    // `end_before` passes the checkpoint after each entry, and removes the first entry that yields true and the rest.
+    // The entry that reaches `offset` must stay, so the test looks at `batch`, which is still that of the entry before.
     chunk.end_before(|checkpoint| {
         let is_past = batch.end >= offset;
         if !is_past {
@@ -245,6 +249,8 @@ fn cut_at_offset(chunk: &mut Chunk, id: PartitionId, offset: u64, following_offs
     if batch.end < offset {
         Err(WhyNotCovered::OffsetsInGap(batch.end..following_offset))
     } else if chunk.after.state.topics.partition(id).is_some_and(|partition| partition.first_offset == batch.end) {
+        // An append leaves its records in the partition. Only the jump of a mirror (`ContinueAt`) moves the end and
+        // leaves the partition empty.
         Err(WhyNotCovered::SkippedByMirror(batch))
     } else if batch.end > offset {
         Err(WhyNotCovered::InsideBatch { batch })

@@ -98,7 +98,8 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<VerifyReport, OpenError> {
         for kind in ["store", "state"] {
             disk.forget_cached(&path(dir, segment.first_index(), kind));
         }
-        segment.state_uncached(disk, dir);
+        // Reading the state file keeps its error, if any, for `take_state_damage`.
+        _ = segment.state_uncached(disk, dir);
         match segment.take_state_damage() {
             Some(OpenError::DamagedFile { path, what }) => report.add_damaged_file(path, what),
             Some(error) => return Err(error),
@@ -112,7 +113,9 @@ pub fn verify(disk: &dyn Disk, dir: &Path) -> Result<VerifyReport, OpenError> {
     // Check each segment alone first, so that damage in one segment does not hide damage in another. Then check them
     // together.
     scan_each_segment(disk, dir, &files, &mut report)?;
-    match files.check(disk, dir, u64::MAX, None) {
+    let scan_bytes_max = u64::MAX;
+    let first_damaged = None;
+    match files.check(disk, dir, scan_bytes_max, first_damaged) {
         Ok(checked) => {
             if report.is_sound() {
                 report.end = Some(summarize_end(disk, dir, &checked)?);
@@ -175,15 +178,18 @@ fn summarize_end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<Lo
         {
             *lacking.entry(topic.name.to_string()).or_default() += first_offset.saturating_sub(partition.first_offset);
         }
+        // The result is only the new trim point, or `None` for a deleted partition, which needs no trim.
         _ = topics.trim(id, first_offset);
     }
 
-    // Replay the last committed entries, to count the records up to them.
+    // Count the committed records: take the segment in which the committed entries end, and replay its committed part
+    // on the checkpoint before it.
     let segment = &checked.segments[checked.replay_start_segment()];
-    let entries = checked.committed.map_or(0, |index| index + 1) - segment.info.first_index;
+    let first_uncommitted = checked.committed.map_or(0, |index| index + 1);
+    let committed_entries = first_uncommitted - segment.info.first_index;
     let bytes = read_store(disk, &path(dir, segment.info.first_index, "store"))?;
     let before = segment.before.as_ref().expect("it was scanned");
-    let committed = scan(&bytes, segment.info.salt, before, Some(entries));
+    let committed = scan(&bytes, segment.info.salt, before, Some(committed_entries));
 
     Ok(LogEnd {
         last: after.last,

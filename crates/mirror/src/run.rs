@@ -108,7 +108,8 @@ impl Mirror {
                 Err(error) if !error.is_transient() => return Err(error),
                 Err(error) => {
                     run.is_compared = false;
-                    run.offsets_due_at = run.offsets_due_at.min(Some(clock::now() + COPY_OFFSETS_EVERY));
+                    let latest = clock::now() + COPY_OFFSETS_EVERY;
+                    run.offsets_due_at = run.offsets_due_at.map(|due_at| due_at.min(latest));
                     self.progress.lock().lag = None;
                     report(MirrorEvent::Trouble { error });
                     clock::sleep(backoff.next_pause()).await;
@@ -170,7 +171,8 @@ impl Mirror {
 
     async fn read_offsets_if_due(&self, run: &mut RunState, report: EventCallback<'_>) -> Result<(), MirrorError> {
         let began = clock::now();
-        if run.offsets.is_some() || run.offsets_error.is_some() || run.offsets_due_at > Some(began) {
+        let is_due = run.offsets_due_at.is_none_or(|due_at| due_at <= began);
+        if run.offsets.is_some() || run.offsets_error.is_some() || !is_due {
             return Ok(());
         }
         match self.source_offsets().await {
@@ -300,7 +302,8 @@ impl Mirror {
                 _ => status.source.end,
             };
             // The copy has all records before the oldest open transaction, but the goal is later.
-            if (status.source.end..goal).contains(&status.destination.end) {
+            let is_held_back = (status.source.end..goal).contains(&status.destination.end);
+            if is_held_back {
                 run.held_back = Some(status);
             } else if status.destination.end < goal {
                 self.skip_trimmed(pair, &mut status, run.new_copies.contains(name), report).await?;
@@ -309,6 +312,8 @@ impl Mirror {
         }
         run.new_copies.remove(name);
 
+        // An empty copy never gets the values that the source has already compacted away. It stores how far that is,
+        // so that the expiry of their tombstones does not count as a missed deletion later.
         for status in lagging.iter().filter(|status| status.destination.is_empty()) {
             self.store_clean_end(pair, status).await?;
         }

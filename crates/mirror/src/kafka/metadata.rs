@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub(crate) struct ClusterMetadata {
     pub cluster_id: String,
     /// The address of that broker.
-    pub origin: String,
+    pub broker_address: String,
     /// The address of each running broker, by id.
     pub addresses: BTreeMap<i32, String>,
     /// By name. The partitions are sorted by number.
@@ -23,7 +23,7 @@ pub(crate) struct ClusterMetadata {
 }
 
 impl ClusterMetadata {
-    fn new(origin: &str, response: MetadataResponse) -> ClusterMetadata {
+    fn new(broker_address: &str, response: MetadataResponse) -> ClusterMetadata {
         let mut topics = BTreeMap::new();
         for mut topic in response.topics {
             topic.partitions.sort_by_key(|partition| partition.partition);
@@ -31,7 +31,7 @@ impl ClusterMetadata {
         }
         ClusterMetadata {
             cluster_id: response.cluster_id.unwrap_or_default(),
-            origin: origin.to_owned(),
+            broker_address: broker_address.to_owned(),
             addresses: response.brokers.iter().map(|broker| (broker.id, address_of(broker))).collect(),
             topics,
         }

@@ -48,11 +48,14 @@ pub(crate) struct Outages {
 }
 
 impl Outages {
+    /// Chooses how long errors may persist, and forgets the operations that are no longer tried.
     pub fn begin_round(&mut self, is_one_shot: bool) {
         self.is_one_shot = is_one_shot;
         self.failing.retain(|_, outage| outage.seen_at.elapsed() < FORGET_AFTER);
     }
 
+    /// Whether this attempt of a read may wait while Kafka throttles it. After a lasting error, only one attempt in
+    /// each [`QUOTA_WAIT_INTERVAL`] may.
     pub fn may_wait_for_quota(&mut self, operation: Operation) -> bool {
         let Some(outage) = self.failing.get_mut(&operation).filter(|outage| !outage.is_transient) else { return true };
         let is_due = outage.waited_at.elapsed() >= QUOTA_WAIT_INTERVAL;

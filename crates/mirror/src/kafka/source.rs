@@ -32,6 +32,9 @@ pub struct KafkaSource {
     /// By topic id.
     settings: Mutex<BTreeMap<u128, CachedSettings>>,
     fetcher: Fetcher,
+    /// Since when each operation has been failing. Its results pass through [`Outages::note`], which turns a transient
+    /// error that has persisted into a lasting one, so that the mirror stops repeating its round for it.
+    /// Each listing calls `begin_round`, which forgets old outages and allows longer ones with `ends_at_end`.
     outages: Mutex<Outages>,
 }
 
@@ -123,7 +126,7 @@ impl KafkaSource {
         }
 
         let outdated_names = Vec::from_iter(outdated.values().copied());
-        let mut described = settings::describe(&self.brokers, &metadata.origin, &outdated_names).await?;
+        let mut described = settings::describe(&self.brokers, &metadata.broker_address, &outdated_names).await?;
         let read_at = clock::now();
         for (id, name) in outdated {
             if let Some(settings) = described.remove(name) {
@@ -135,7 +138,7 @@ impl KafkaSource {
 
     async fn list_groups(&self, options: &MirrorOptions) -> Result<Vec<SourceGroup>, MirrorError> {
         let metadata = self.metadata_fetcher.fetch(&self.brokers).await?;
-        if groups::may_be_hidden(&self.brokers, &metadata.origin).await? {
+        if groups::may_be_hidden(&self.brokers, &metadata.broker_address).await? {
             return Err(refused("listing all groups requires the permission Describe on the cluster".to_owned()));
         }
         self.outages.lock().begin_round(options.ends_at_end);
@@ -183,17 +186,17 @@ impl Source for KafkaSource {
         Box::pin(async { Ok(self.topic_settings(topic)?.for_mirrored_copy()) })
     }
 
-    /// The copy inherits nothing, because it gets a value for each setting that can have a default.
+    /// The destination's defaults do not matter, because the copy gets a value for each setting that can have one.
     fn settings_at_release<'a>(
         &'a self,
         topic: &'a SourceTopic,
-        _: &'a [TopicConfig],
+        _destination_defaults: &'a [TopicConfig],
     ) -> SourceFuture<'a, Vec<ConfigChange>> {
         Box::pin(async { Ok(self.topic_settings(topic)?.for_released_copy()) })
     }
 
     fn may_hide_groups(&self) -> SourceFuture<'_, bool> {
-        Box::pin(async { groups::may_be_hidden(&self.brokers, &self.last_metadata().origin).await })
+        Box::pin(async { groups::may_be_hidden(&self.brokers, &self.last_metadata().broker_address).await })
     }
 
     fn running_groups(&self) -> SourceFuture<'_, Vec<RunningGroup>> {
@@ -208,6 +211,7 @@ impl Source for KafkaSource {
         Box::pin(async move {
             let metadata = self.last_metadata();
             let operation = Operation::read(request);
+            // Waiting while Kafka throttles a read delays the whole round, so a read that keeps failing rarely waits.
             let waits_for_quota = self.outages.lock().may_wait_for_quota(operation);
             let leader = metadata.leader(&request.topic.name, request.partition)?;
             let read = self.fetcher.read(&self.brokers, leader, request, waits_for_quota).await;

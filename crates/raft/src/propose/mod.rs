@@ -55,6 +55,7 @@ impl Node {
     /// As [`Node::submit_command`], but also returns the entry's term and a bookmark that covers it.
     pub fn commit_command(&self, command: Command) -> BoxFuture<'_, ProposeResult> {
         Box::pin(async move {
+            // Destructive actions are logged for the audit, unless it is certain that they had no effect.
             let actions = self.audit_command(&command);
             let draft = self.draft_command(command);
             let applied = self.commit_entry(None, &draft).await;
@@ -63,7 +64,8 @@ impl Node {
                 Outcome::Refused(refusal) => Err(refusal.into()),
                 _ => Ok(applied),
             });
-            actions.end(&applied, |error| !matches!(error, ProposeError::Unknown { .. }));
+            let had_no_effect = |error: &ProposeError| !matches!(error, ProposeError::Unknown { .. });
+            actions.end(&applied, had_no_effect);
 
             if is_stale {
                 // Some clients retry only a few times. Their next attempt must not look stale, too.
@@ -114,7 +116,8 @@ impl Node {
     /// These commands skip admission. They are tiny, no client can flood the log with them, and the cluster needs them
     /// even when the memory or the disk is full. They are never forwarded, and leave the log's append time as it is.
     pub(crate) async fn write_without_admission(&self, command: Command) -> Result<Outcome, WriteError> {
-        let proposal = Proposal::new(true, 0, command.encode().into());
+        let payload = command.encode().into();
+        let proposal = Proposal { command: true, time_ms: 0, payload, reserved: EntryReservation::default() };
         Ok(self.raft().client_write(proposal).await?.data)
     }
 
@@ -169,7 +172,8 @@ impl Node {
             return Err(ProposeError::NotLeader { leader: None });
         }
 
-        // The other entries come from the nodes themselves. A node that has lost entries needs one before it can vote.
+        // A new cluster refuses writes until enough of its founders, the nodes named in `--bootstrap-expect`, vote. It
+        // accepts the entries that nodes issue themselves: a node that has lost entries needs one before it can vote.
         if needs_founders(draft) && self.awaited_founders().is_some() {
             return Err(ProposeError::NotLeader { leader: None });
         }
@@ -224,6 +228,9 @@ impl Node {
         }
     }
 
+    /// Refuses a command that could undo later changes if its request is *stale*: it may have waited through a *pause*,
+    /// a time in which this process was frozen, so its client may have repeated it elsewhere and moved on. Any other
+    /// request is *fresh*. See `pauses.rs`.
     pub(crate) fn check_fresh(&self, draft: &EntryDraft) -> Result<(), ProposeError> {
         if draft.must_be_fresh() {
             self.check_request_is_fresh()?;

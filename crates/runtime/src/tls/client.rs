@@ -16,7 +16,7 @@ use std::{fmt, io};
 /// How long a new connection waits for the files, whose disk may hang.
 const RELOAD_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How often [`ClientTls::followed`] reads the files.
+/// How often [`ClientTls::reload_in_background`] reads the files.
 const FOLLOW_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl ClientTls {
 
     /// Also reads the files between connections, until the result is dropped. The connections of a node may last longer
     /// than its certificate, and its metrics must show the renewal.
-    pub fn followed(self) -> Arc<ClientTls> {
+    pub fn reload_in_background(self) -> Arc<ClientTls> {
         let tls = Arc::new(self);
         let followed = Arc::downgrade(&tls);
 

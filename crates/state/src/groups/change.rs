@@ -1,5 +1,9 @@
 //! [`GroupChange`], and how it is applied. A change of the members names the generation or the group epoch that its
 //! coordinator has seen, and is refused if the group has moved on.
+//!
+//! A group reserves space in the state for its size or, if that is more, for the `expected_bytes` that its coordinator
+//! forecasts, so that other groups cannot take the space for its assignments and commits. `reserve` only raises the
+//! reservation, and `release_unused_bytes` lowers it only once the group has no members.
 
 use super::commit::{CommitMode, Committer, check_metadata, commit_growth_bytes};
 use super::{ApplyTime, Generation, GroupMember, GroupOffset, Groups, MemberTable, MemberUpdate, Members};
@@ -122,6 +126,8 @@ impl Groups {
         if is_new && !current.is_empty() && !next.members.is_empty() {
             group.note_rebalance(now);
         }
+        // Members may commit only for topics with ids below `topics_end`, which existed when they got their
+        // assignments. So it moves with a new generation and with its assignments, but not when a member is replaced.
         if is_new || current.generation().is_some_and(|current| current.is_assigned != next.is_assigned) {
             group.topics_end = topics.next_id();
         }
@@ -160,6 +166,7 @@ impl Groups {
 
     fn delete(&mut self, name: &str) -> Result<(), BadGroup> {
         let group = self.get(name).ok_or(BadGroup::Unknown)?;
+        // Like a commit from outside the group, a deletion is refused while the group has members.
         group.members.check_outsider(&Committer::NonMember)?;
         if !group.pending.is_empty() {
             return Err(BadGroup::PendingOffsets);
@@ -169,7 +176,8 @@ impl Groups {
     }
 }
 
-/// A generation gets its assignments only once.
+/// A generation gets its assignments only once. A second attempt is outdated although it names the current generation,
+/// so it gets the same refusal as a change for an old one, with two equal numbers.
 fn with_assignments(current: &Generation, assignments: Vec<Vec<u8>>) -> Result<Generation, BadGroup> {
     if current.is_assigned {
         return Err(BadGroup::Generation { given: current.number, current: current.number });

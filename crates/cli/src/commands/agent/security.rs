@@ -15,24 +15,19 @@ use seedlog_runtime::tls::{Accepts, ClientFiles, ClientTls, ServerFiles, ServerT
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The settings that must all be present once any TLS setting is.
-const REQUIRED_TLS_SETTINGS: [&str; 6] = [
-    "server-tls-cert-file",
-    "server-tls-key-file",
-    "server-tls-ca-file",
-    "acl-model-file",
-    "acl-policy-file",
-    "gossip-key-file",
-];
-/// The position of the gossip key in that list. It is the only one of these files that can be used without TLS.
-const GOSSIP_KEY_INDEX: usize = 5;
-
 #[derive(Debug, Clone)]
 pub struct SecuritySettings {
-    /// The files of [`REQUIRED_TLS_SETTINGS`], in this order.
-    files: [Option<Setting<PathBuf>>; 6],
-    /// Certificate, key and CA for the connections to other nodes. By default those above.
-    peer: [Option<Setting<PathBuf>>; 3],
+    cert: Option<Setting<PathBuf>>,
+    key: Option<Setting<PathBuf>>,
+    ca: Option<Setting<PathBuf>>,
+    acl_model: Option<Setting<PathBuf>>,
+    acl_policy: Option<Setting<PathBuf>>,
+    /// The only one of these files that can be used without TLS.
+    gossip_key: Option<Setting<PathBuf>>,
+    /// The `peer_` files are for the connections to other nodes. They default to `cert`, `key` and `ca`.
+    peer_cert: Option<Setting<PathBuf>>,
+    peer_key: Option<Setting<PathBuf>>,
+    peer_ca: Option<Setting<PathBuf>>,
     passwords: Setting<bool>,
     kafka_sasl_plaintext: Setting<bool>,
 }
@@ -60,12 +55,16 @@ pub const CERTS_INIT_FILES: [(&str, &str); 9] = [
 
 impl Settings {
     pub fn security(&self) -> SecuritySettings {
-        let Settings { server_tls_cert_file: cert, server_tls_key_file: key, server_tls_ca_file: ca, .. } = self;
-        let files = [cert, key, ca, &self.acl_model_file, &self.acl_policy_file, &self.gossip_key_file];
-        let peer = [&self.peer_tls_cert_file, &self.peer_tls_key_file, &self.peer_tls_ca_file];
         SecuritySettings {
-            files: files.map(Clone::clone),
-            peer: peer.map(Clone::clone),
+            cert: self.server_tls_cert_file.clone(),
+            key: self.server_tls_key_file.clone(),
+            ca: self.server_tls_ca_file.clone(),
+            acl_model: self.acl_model_file.clone(),
+            acl_policy: self.acl_policy_file.clone(),
+            gossip_key: self.gossip_key_file.clone(),
+            peer_cert: self.peer_tls_cert_file.clone(),
+            peer_key: self.peer_tls_key_file.clone(),
+            peer_ca: self.peer_tls_ca_file.clone(),
             passwords: self.passwords.clone(),
             kafka_sasl_plaintext: self.kafka_sasl_plaintext.clone(),
         }
@@ -79,8 +78,23 @@ impl SecuritySettings {
     }
 
     fn tls_setting_sources(&self) -> impl Iterator<Item = &SettingSource> {
-        let files = self.files[..GOSSIP_KEY_INDEX].iter().chain(&self.peer).flatten().map(|file| &file.from);
-        files.chain(self.passwords.value.then_some(&self.passwords.from))
+        let server_files = [&self.cert, &self.key, &self.ca, &self.acl_model, &self.acl_policy];
+        let peer_files = [&self.peer_cert, &self.peer_key, &self.peer_ca];
+        let sources = server_files.into_iter().chain(peer_files).flatten().map(|file| &file.from);
+        sources.chain(self.passwords.value.then_some(&self.passwords.from))
+    }
+
+    /// The names of the absent settings among those that a node with TLS requires.
+    fn missing_tls_settings(&self) -> Vec<&'static str> {
+        let required = [
+            ("server-tls-cert-file", &self.cert),
+            ("server-tls-key-file", &self.key),
+            ("server-tls-ca-file", &self.ca),
+            ("acl-model-file", &self.acl_model),
+            ("acl-policy-file", &self.acl_policy),
+            ("gossip-key-file", &self.gossip_key),
+        ];
+        required.into_iter().filter(|(_, file)| file.is_none()).map(|(name, _)| name).collect()
     }
 
     /// Loads the files into `config`. The node reloads them when they change.
@@ -89,14 +103,16 @@ impl SecuritySettings {
     /// If a file is missing or cannot be used.
     pub async fn apply(&self, config: &mut Config) -> Result<(), SettingError> {
         let disk = Arc::new(RealDisk::new());
-        if let Some(file) = &self.files[GOSSIP_KEY_INDEX] {
+        if let Some(file) = &self.gossip_key {
             let keys = watch_gossip_keys(disk.clone(), absolute(file)?).await;
             config.gossip_keys = keys.map_err(|error| SettingError::GossipKeys { error, from: file.from.clone() })?;
         }
 
         let Some(CertificateFiles { server, to_peers }) = self.certificates()? else { return Ok(()) };
-        let own = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
-        let [_, _, _, Some(model), Some(policy), _] = &self.files else { unreachable!("`certificates` demands them") };
+        let dialer_files = ClientFiles { ca: server.peer_ca.clone(), own: Some(to_peers) };
+        let (Some(model), Some(policy)) = (&self.acl_model, &self.acl_policy) else {
+            unreachable!("`certificates` demands them")
+        };
         let acl = Acl::open(disk.clone(), PolicyFiles { model: absolute(model)?, policy: absolute(policy)? }).await?;
 
         let client_addr = config.client_addrs.as_ref().and_then(|addrs| addrs.of_node(&config.node_name));
@@ -104,8 +120,8 @@ impl SecuritySettings {
         let hosts = (config.rpc_host(), client_addr.map(|addr| addr.host));
         config.tls = Some(ServerTls::open(disk, server, hosts, subject_of, accept_only_nodes(acl.clone())).await?);
 
-        let peer_tls = ClientTls::load(own)?.only_to(accept_only_nodes(acl.clone()));
-        config.dialer = Dialer::with_tls(peer_tls.followed());
+        let peer_tls = ClientTls::load(dialer_files)?.only_to(accept_only_nodes(acl.clone()));
+        config.dialer = Dialer::with_tls(peer_tls.reload_in_background());
         config.acl = Some(acl);
         config.passwords.is_enabled = self.passwords.value;
         if self.kafka_sasl_plaintext.value {
@@ -113,10 +129,11 @@ impl SecuritySettings {
                 "Kafka clients may log in without TLS, so their passwords and records can be read in the network"
             );
         }
+
+        // Loading the certificates above has recorded their validity in globals, which the next two checks read.
         if let Some(fault) = seedlog_runtime::tls::server_certificate_fault() {
             tracing::error!("the server certificate {fault}, so seedlog clients and nodes cannot connect");
         }
-
         for (name, seconds) in certificate_state().expiries {
             let expires_ms = seconds.saturating_mul(1000);
             if expires_ms < clock::wall_ms() as i64 {
@@ -137,26 +154,30 @@ impl SecuritySettings {
         }
 
         let Some(given) = self.tls_setting_sources().next() else { return Ok(None) };
-        let [Some(cert), Some(key), Some(ca), Some(_), Some(_), Some(_)] = &self.files else {
-            let missing =
-                REQUIRED_TLS_SETTINGS.iter().zip(&self.files).filter(|(_, file)| file.is_none()).map(|(name, _)| *name);
-            return Err(SettingError::IncompleteTls { from: given.clone(), missing: missing.collect() });
+        let missing = self.missing_tls_settings();
+        let (cert, key, ca) = match (&self.cert, &self.key, &self.ca) {
+            (Some(cert), Some(key), Some(ca)) if missing.is_empty() => (cert, key, ca),
+            _ => return Err(SettingError::IncompleteTls { from: given.clone(), missing }),
         };
 
-        let own = TlsFiles { cert: absolute(cert)?, key: absolute(key)? };
-        let [peer_cert, peer_key, peer_ca] = &self.peer;
-        let peer_ca = absolute(peer_ca.as_ref().unwrap_or(ca))?;
-        let to_peers = match (peer_cert, peer_key) {
-            (None, None) => own.clone(),
+        let as_server = TlsFiles { cert: absolute(cert)?, key: absolute(key)? };
+        let peer_ca = absolute(self.peer_ca.as_ref().unwrap_or(ca))?;
+        let to_peers = match (&self.peer_cert, &self.peer_key) {
+            (None, None) => as_server.clone(),
             (Some(cert), Some(key)) => TlsFiles { cert: absolute(cert)?, key: absolute(key)? },
             (Some(one), None) | (None, Some(one)) => {
-                let missing = if peer_key.is_none() { "peer-tls-key-file" } else { "peer-tls-cert-file" };
+                let missing = if self.peer_key.is_none() { "peer-tls-key-file" } else { "peer-tls-cert-file" };
                 return Err(SettingError::IncompleteTls { from: one.from.clone(), missing: vec![missing] });
             }
         };
         let is_certificate_optional = self.passwords.value;
-        let server =
-            ServerFiles { own, client_ca: absolute(ca)?, peer_ca, is_certificate_optional, accepts_plaintext_kafka };
+        let server = ServerFiles {
+            own: as_server,
+            client_ca: absolute(ca)?,
+            peer_ca,
+            is_certificate_optional,
+            accepts_plaintext_kafka,
+        };
         Ok(Some(CertificateFiles { server, to_peers }))
     }
 }

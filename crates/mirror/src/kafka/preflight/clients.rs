@@ -80,7 +80,7 @@ pub(super) async fn check_access(source: &KafkaSource, report: &mut Report) {
 }
 
 async fn read_acls(source: &KafkaSource) -> Result<Vec<AclBinding>, MirrorError> {
-    let response = source.brokers.call(&source.last_metadata().origin, &any_acl()).await?;
+    let response = source.brokers.call(&source.last_metadata().broker_address, &any_acl()).await?;
     if response.error != ErrorCode::SECURITY_DISABLED {
         check_code(response.error, || "list the ACLs".to_owned())?;
     }
@@ -93,7 +93,7 @@ async fn read_acls(source: &KafkaSource) -> Result<Vec<AclBinding>, MirrorError>
 
 async fn read_users(source: &KafkaSource) -> Result<Vec<String>, MirrorError> {
     let request = DescribeUserScramCredentialsRequest { users: None };
-    let response = source.brokers.call(&source.last_metadata().origin, &request).await?;
+    let response = source.brokers.call(&source.last_metadata().broker_address, &request).await?;
     check_code(response.error, || "list the users".to_owned())?;
     Ok(response.users.into_iter().map(|user| user.result.user).collect())
 }
@@ -111,7 +111,7 @@ pub(super) async fn check_quotas(source: &KafkaSource, report: &mut Report) {
 /// Returns whom each quota applies to, such as `user=shop`.
 async fn read_quotas(source: &KafkaSource) -> Result<Vec<String>, MirrorError> {
     let request = DescribeClientQuotasRequest::default();
-    let response = source.brokers.call(&source.last_metadata().origin, &request).await?;
+    let response = source.brokers.call(&source.last_metadata().broker_address, &request).await?;
     check_code(response.error, || "list the quotas".to_owned())?;
 
     let describe = |entry: QuotaEntry| {
