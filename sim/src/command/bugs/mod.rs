@@ -23,7 +23,7 @@ pub struct BugsArgs {
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
     /// Seeds to try in each range
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=RANGE_STRIDE))]
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=RANGE_STRIDE))]
     seeds: u64,
     /// Ranges of seeds to sweep; the median counts
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=99))]
