@@ -68,8 +68,8 @@ async fn a_client_neither_reads_nor_writes_when_another_cluster_has_taken_the_ad
     let node = start();
     must(&["produce", "--addr", &node.rpc], b"foreign\n");
 
-    let read = reader.tail(Start::Offset(0)).next().await.unwrap_err().to_string();
-    let written = writer.produce(Record::default()).await.unwrap_err().to_string();
+    let read = reader.topic("default").only_partition().tail(Start::Offset(0)).next().await.unwrap_err().to_string();
+    let written = writer.topic("default").produce(Record::default()).await.unwrap_err().to_string();
     assert!(read.contains("another cluster") && written.contains("another cluster"), "{read}; {written}");
     assert_eq!(must(&["consume", "--addr", &node.rpc], b""), b"foreign\n");
 }

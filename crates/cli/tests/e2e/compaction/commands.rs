@@ -68,7 +68,7 @@ async fn readers_and_mirrors_reach_an_end_that_follows_a_gap() {
     log.produce(at(0, &gap_and_record)).await.unwrap();
     log.produce(at(4, &gap)).await.unwrap();
 
-    let mut tail = topic.tail(Start::Offset(4));
+    let mut tail = topic.only_partition().tail(Start::Offset(4));
     assert_eq!(tokio::time::timeout(SOON, tail.next_before(7)).await.unwrap(), Ok(None));
     let user = User::of(&node.rpc);
     assert_eq!(consume(&user, "t"), "3:a:1");

@@ -50,7 +50,7 @@ async fn give(
     stop: Arc<AtomicBool>,
     given: mpsc::UnboundedSender<Delivery>,
 ) -> Vec<Vec<u8>> {
-    let producer = client.producer(ProducerOptions::default());
+    let producer = client.topic("default").producer(ProducerOptions::default());
     let mut beat = tokio::time::interval(PAUSE);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut values = Vec::new();
@@ -77,7 +77,7 @@ async fn settle(mut given: mpsc::UnboundedReceiver<Delivery>, acked: Arc<Mutex<A
 }
 
 async fn follow(client: seedlog_client::Cluster) -> Result<Vec<Vec<u8>>, Error> {
-    let mut tail = client.tail(Start::Earliest);
+    let mut tail = client.topic("default").only_partition().tail(Start::Earliest);
     let mut values: Vec<Vec<u8>> = Vec::new();
     while values.last().is_none_or(|value| value != LAST) {
         values.push(tail.next().await?.value.to_vec());

@@ -2,7 +2,7 @@
 
 use crate::fixtures::mirror::{Mirror, Side, read_all, within, without_place};
 use crate::fixtures::node::{SOON, must, text};
-use seedlog_client::{Cluster, Compression, Delivery, Header, ProducerOptions, Record, partition_of_key};
+use seedlog_client::{Compression, Delivery, Header, ProducerOptions, Record, TopicClient, partition_of_key};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -62,7 +62,7 @@ fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
         let _inside = runtime.enter();
         (source.client().topic("orders"), destination.client().topic("orders"))
     };
-    let records = |topic: &Cluster| {
+    let records = |topic: &TopicClient| {
         runtime.block_on(topic.info()).map(|topic| topic.partitions.iter().map(|it| it.next_offset).sum::<u64>())
     };
     // Copy all present records of the source.

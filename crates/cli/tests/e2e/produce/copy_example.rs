@@ -17,8 +17,8 @@ fn copied_until(from: &Node, to: &Node, id: u64, enough: u64) -> bool {
     let from = from.rpc.clone();
     let to_addr = to.rpc.clone();
     let copying = runtime.spawn(async move {
-        let from = Cluster::connect([from]).unwrap();
-        let to = Cluster::connect([to_addr]).unwrap();
+        let from = Cluster::connect([from]).unwrap().topic("default").only_partition();
+        let to = Cluster::connect([to_addr]).unwrap().topic("default");
         example::copy(&from, &to, id).await
     });
     let last = (enough - 1).to_string();

@@ -21,11 +21,12 @@ fn wide_producers_do_not_displace_an_active_one() {
     import("a\n");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let cluster = Cluster::connect([&node.rpc]).unwrap();
-        let plain = cluster.producer(ProducerOptions::default());
+        let topic = cluster.topic("default");
+        let plain = topic.producer(ProducerOptions::default());
         assert_eq!(write(&plain, "b").await, Ok(1));
         let id = cluster.register_producer().await.unwrap();
         let resume = Some(Resume { producer_id: id, sequences: vec![0] });
-        let resuming = || cluster.producer(ProducerOptions { resume: resume.clone(), ..ProducerOptions::default() });
+        let resuming = || topic.producer(ProducerOptions { resume: resume.clone(), ..ProducerOptions::default() });
         assert_eq!(write(&resuming(), "c").await, Ok(2));
 
         let wide = cluster.topic("wide");

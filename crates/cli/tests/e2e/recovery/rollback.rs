@@ -73,19 +73,19 @@ async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
     let resume = ["produce", "--resume", &file, "--addr", &rpc];
     must(&resume, b"");
     must(&backup, b"");
-    let cluster = Cluster::connect([&rpc]).unwrap();
-    let mut one = cluster.tail(Start::Earliest);
-    let mut all = cluster.topic_tail(Start::Earliest);
+    let topic = Cluster::connect([&rpc]).unwrap().topic("default");
+    let mut one = topic.only_partition().tail(Start::Earliest);
+    let mut all = topic.topic_tail(Start::Earliest);
     let mut next = async || {
         let both = async { [one.next().await, all.next().await.map_err(|failed| failed.error)] };
         clock::timeout(SOON, both).await.unwrap().map(|read| read.map(|record| text(&record.value)))
     };
     assert_eq!(next().await, ["old"; 2].map(|value| Ok(value.to_owned())));
-    let mut member = cluster.consumer("g", ConsumerOptions::default()).await.unwrap();
+    let mut member = topic.consumer("g", ConsumerOptions::default()).await.unwrap();
     while member.poll(1).await.unwrap().is_empty() {}
     // These two have read no record. Each waits for one.
-    let mut late_one = cluster.tail(Start::Latest);
-    let mut late_all = cluster.topic_tail(Start::Latest);
+    let mut late_one = topic.only_partition().tail(Start::Latest);
+    let mut late_all = topic.topic_tail(Start::Latest);
     let mut late = async |wait| {
         let both = join(clock::timeout(wait, late_one.next()), clock::timeout(wait, late_all.next())).await;
         [both.0.ok(), both.1.ok().map(|read| read.map_err(|failed| failed.error))]
@@ -114,7 +114,7 @@ async fn tails_consumers_and_backups_do_not_continue_in_another_history() {
     // A trim does not hide the rollback. Only a new tail continues.
     must(&["topic", "trim", "default", "1", "--yes", "--addr", &rpc], b"");
     next().await.into_iter().for_each(assert_other_history);
-    assert_eq!(cluster.tail(Start::Earliest).next().await.unwrap().value, "new");
+    assert_eq!(topic.only_partition().tail(Start::Earliest).next().await.unwrap().value, "new");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,8 +126,8 @@ async fn a_member_does_not_commit_its_offset_in_another_history() {
     let produce = |node: &Node, partition, lines: &[u8]| {
         must(&["produce", "-t", "t", "-p", partition, "--addr", &node.rpc], lines)
     };
-    let cluster = Cluster::connect([&node.rpc]).unwrap().topic("t");
-    let mut member = cluster.consumer("g", options).await.unwrap();
+    let topic = Cluster::connect([&node.rpc]).unwrap().topic("t");
+    let mut member = topic.consumer("g", options).await.unwrap();
     while member.partitions().is_empty() {
         member.poll(1).await.unwrap();
     }
@@ -157,7 +157,7 @@ async fn a_member_does_not_commit_its_offset_in_another_history() {
     });
     assert_other_history(polled.await.unwrap());
     assert_other_history(member.close().await);
-    assert_eq!(cluster.committed("g").await.unwrap().partitions[0].offset, Some(0));
+    assert_eq!(topic.committed("g").await.unwrap().partitions[0].offset, Some(0));
 }
 
 #[test]
@@ -187,9 +187,9 @@ async fn a_tail_that_waits_on_a_trimmed_partition_notices_another_history() {
     let node = dirs.start("data");
     must(&["produce", "--addr", &node.rpc], b"old\n");
     must(&["topic", "trim", "default", "1", "--yes", "--addr", &node.rpc], b"");
-    let cluster = Cluster::connect([&node.rpc]).unwrap();
-    let mut one = cluster.tail(Start::Earliest);
-    let mut all = cluster.topic_tail(Start::Earliest);
+    let topic = Cluster::connect([&node.rpc]).unwrap().topic("default");
+    let mut one = topic.only_partition().tail(Start::Earliest);
+    let mut all = topic.topic_tail(Start::Earliest);
     assert!(clock::timeout(Duration::from_secs(2), join(one.next(), all.next())).await.is_err());
     let last_event = Events::open(&node, "", "").line().replace("id:", "Last-Event-ID:");
     node.kill();
@@ -466,10 +466,10 @@ async fn a_slow_disk_does_not_keep_a_tail_or_a_producer_from_noticing_another_hi
     assert_eq!(dirs.start("data").terminate(), Some(0));
     dirs.copy();
     let node = start_slow("data", b"old\n");
-    let cluster = Cluster::connect([&node.rpc]).unwrap();
-    let producer = cluster.producer(ProducerOptions { delivery_timeout: SOON, ..ProducerOptions::default() });
+    let topic = Cluster::connect([&node.rpc]).unwrap().topic("default");
+    let producer = topic.producer(ProducerOptions { delivery_timeout: SOON, ..ProducerOptions::default() });
     producer.send(Record::default()).await.unwrap().await.unwrap();
-    let mut tail = cluster.tail(Start::Latest);
+    let mut tail = topic.only_partition().tail(Start::Latest);
     while Metrics::of(&node.http).unwrap().get("tails") == 0.0 {
         assert!(clock::timeout(Duration::from_secs(5), tail.next()).await.is_err());
     }
@@ -499,8 +499,8 @@ async fn a_member_without_partitions_notices_another_history() {
 /// Two members begin together at the end of one partition. Returns its owner, or the other one.
 async fn one_of_two_members(node: &Node, is_owner: bool) -> Consumer {
     let options = ConsumerOptions { start: Start::Latest, session_timeout: SESSION, ..ConsumerOptions::default() };
-    let cluster = Cluster::connect([&node.rpc]).unwrap();
-    let mut members = join_all([(); 2].map(|()| async { cluster.consumer("g", options.clone()).await.unwrap() })).await;
+    let topic = Cluster::connect([&node.rpc]).unwrap().topic("default");
+    let mut members = join_all([(); 2].map(|()| async { topic.consumer("g", options.clone()).await.unwrap() })).await;
     while !members.iter().all(|member| member.is_at_end()) {
         join_all(members.iter_mut().map(|it| clock::timeout(Duration::from_millis(50), it.poll(1)))).await;
     }

@@ -153,7 +153,8 @@ async fn the_library_does_not_retry_a_refused_login_and_does_not_remember_it() {
     let options =
         ClusterOptions { dialer: dialer(certs, "app", "first"), call_timeout: 2 * SOON, ..Default::default() };
     let app = seedlog_client::Cluster::connect_with([&node.rpc], options).unwrap();
-    let produce = async || timeout(SOON, app.produce(Record::default())).await.unwrap();
+    let topic = app.topic("default");
+    let produce = async || timeout(SOON, topic.produce(Record::default())).await.unwrap();
 
     assert_eq!(produce().await.unwrap_err(), LOGIN_FAILED);
     root.add_user("app", "first").await.unwrap();

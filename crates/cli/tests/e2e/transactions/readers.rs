@@ -79,7 +79,8 @@ fn a_tail_of_the_library_from_the_end_begins_at_an_open_transaction() {
     let (node, _user, _producer) = start();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let topic = seedlog_client::Cluster::connect([&node.rpc]).unwrap().topic("t");
-        assert_eq!((topic.stable_end().await.unwrap(), topic.next_offset().await.unwrap()), (4, 6));
+        let partition = topic.only_partition();
+        assert_eq!((partition.stable_end().await.unwrap(), partition.next_offset().await.unwrap()), (4, 6));
     });
 }
 
