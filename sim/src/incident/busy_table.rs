@@ -73,5 +73,5 @@ async fn expire_tombstones(context: &mut IncidentContext) -> ScriptResult {
 
 async fn count_records(topic: &TopicClient) -> ScriptResult<usize> {
     let fetch = Fetch { start: Start::Offset(0), records_max: 100, bytes_max: 1 << 20, wait: Duration::ZERO };
-    Ok(topic.fetch(fetch).await?.len())
+    Ok(topic.only_partition().fetch(fetch).await?.len())
 }

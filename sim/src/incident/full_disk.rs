@@ -6,7 +6,7 @@ use crate::machine::address;
 use futures_util::future::join_all;
 use madsim::time::{Instant, sleep};
 use rand::RngExt as _;
-use seedlog_client::{Client, Cluster, TopicClient};
+use seedlog_client::{Client, TopicClient};
 use std::time::Duration;
 
 const RECORD_BYTES: usize = 8 << 10;

@@ -39,18 +39,18 @@ async fn fail_and_recover(context: &mut IncidentContext, destination: &Plan) -> 
     trimmed.produce_batch(vec![record(0, 10)]).await?;
     once().run(drop).await?;
     trimmed.produce_batch(vec![record(0, 10); 9]).await?;
-    trimmed.trim(5).await?;
+    trimmed.only_partition().trim(5).await?;
     orders.produce_batch(vec![record(0, 10)]).await?;
     commit(&orders, 1).await?;
 
     let failed = run_for_a_while(context, mirror(MirrorOptions::default())).await?;
     expect_eq("the failed topics", failed, vec![trimmed_name.to_owned()])?;
-    expect_eq("the copy of a healthy topic", copy_of("orders").offsets().await?, 0..1)?;
-    expect_eq("the copy of the failed topic", copy_of(trimmed_name).offsets().await?, 0..1)?;
+    expect_eq("the copy of a healthy topic", copy_of("orders").only_partition().offsets().await?, 0..1)?;
+    expect_eq("the copy of the failed topic", copy_of(trimmed_name).only_partition().offsets().await?, 0..1)?;
 
     orders.produce_batch(vec![record(0, 10)]).await?;
     expect_eq("--once succeeds despite a failed topic", once().run(drop).await.is_ok(), false)?;
-    expect_eq("the copy of a healthy topic after --once", copy_of("orders").offsets().await?, 0..2)?;
+    expect_eq("the copy of a healthy topic after --once", copy_of("orders").only_partition().offsets().await?, 0..2)?;
     expect_eq("the copied offset while a topic has failed", committed(&copy_of("orders")).await?, None)?;
 
     let mut options = MirrorOptions::default();
@@ -60,7 +60,7 @@ async fn fail_and_recover(context: &mut IncidentContext, destination: &Plan) -> 
     expect_eq("the copied offset", committed(&copy_of("orders")).await?, Some(1))?;
     expect_eq(
         "the copy of the trimmed topic",
-        copy_of(trimmed_name).offsets().await?,
+        copy_of(trimmed_name).only_partition().offsets().await?,
         if skips { 5..10 } else { 0..1 },
     )?;
 

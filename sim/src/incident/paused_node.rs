@@ -94,7 +94,7 @@ async fn abandon_commands(context: &mut IncidentContext, node: &Node, name: &str
     resume(context, node);
     sleep(ELECTION_WAIT).await;
     wait_until_ready(&context.nodes).await?;
-    expect_eq("the offsets after an abandoned deletion", topic.offsets().await?, 10..110)?;
+    expect_eq("the offsets after an abandoned deletion", topic.only_partition().offsets().await?, 10..110)?;
     expect_eq("the group's offset after an abandoned commit", committed(&topic).await?, Some(60))?;
     expect_eq("an abandoned change of settings succeeded", limiting.await, false)?;
     commit(&topic, 70).await
@@ -115,7 +115,7 @@ async fn produce_without_acks(context: &IncidentContext) -> ScriptResult {
     resume(context, &follower);
 
     sleep(ELECTION_WAIT).await;
-    expect_eq("the offsets after a record with acks=0 at a paused node", topic.offsets().await?, 0..1)
+    expect_eq("the offsets after a record with acks=0 at a paused node", topic.only_partition().offsets().await?, 0..1)
 }
 
 async fn connect(node: &Node) -> ScriptResult<Connection> {

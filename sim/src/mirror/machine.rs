@@ -326,11 +326,11 @@ impl MirrorContext {
     async fn check_restored_source(&self, restored: &Plan) {
         let world = &self.world;
         let place = world.busy_partition().expect("all topics exist in the end");
-        let source = cluster::connect_to_partition(MIRROR, restored, place);
+        let source = cluster::connect_to_topic(MIRROR, restored, place);
         let copy = cluster::connect(MIRROR, &self.destination).topic(place.topic).partition(place.partition);
         let before = read_all(&copy, world).await;
         // The call with the last record may have been lost.
-        if read_all(&source, world).await.next_offset == before.next_offset {
+        if read_all(&source.partition(place.partition), world).await.next_offset == before.next_offset {
             return;
         }
 
