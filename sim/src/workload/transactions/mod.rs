@@ -99,6 +99,8 @@ impl Workload for Transactions {
     const CREATES_TOPICS: bool = true;
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
+        // The members may use the consumer protocol, which needs level 6.
+        plan.from_level_5 = false;
         if rng.random_bool(0.3) {
             plan.set_buggify_point("small_compaction", 300);
         }
