@@ -10,7 +10,7 @@ use crate::reports::ClusterEventLogger;
 use seedlog_gossip::{Member, Members, State};
 use seedlog_raft::{ChangeError, Node, Peer, Role, Status, VOTERS_MAX};
 use seedlog_runtime::clock::{self, Instant};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::{buggify, select, watch};
 use seedlog_state::FeatureLevel;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Given a node id, returns how long that member has not responded to the leader, or `None` if it responds.
-type UnreachableFor<'a> = &'a dyn Fn(u64) -> Option<Duration>;
+type UnreachableFor<'a> = &'a dyn Fn(NodeId) -> Option<Duration>;
 
 /// The changes that have failed, by their description.
 type FailedChanges = BTreeMap<String, ChangeFailure>;
@@ -55,26 +55,26 @@ enum AutopilotAction {
     AddLearner(Member),
     /// Makes the learner a voter, in place of a dead voter if there is one.
     Promote {
-        node_id: u64,
+        node_id: NodeId,
         name: String,
-        replaces: Option<u64>,
+        replaces: Option<NodeId>,
     },
     /// Makes these learners voters in one change.
     PromoteTogether {
-        node_ids: BTreeSet<u64>,
+        node_ids: BTreeSet<NodeId>,
     },
     /// Records the new name or feature level that a member reports.
     Update {
-        node_id: u64,
+        node_id: NodeId,
         name: String,
         level: FeatureLevel,
     },
     /// Completes an interrupted change to these voters.
     FinishJointChange {
-        voters: BTreeSet<u64>,
+        voters: BTreeSet<NodeId>,
     },
     Remove {
-        node_id: u64,
+        node_id: NodeId,
         why: &'static str,
     },
 }
@@ -83,13 +83,13 @@ impl fmt::Display for AutopilotAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             AutopilotAction::AddLearner(member) => {
-                write!(f, "add {} ({:016x}) at {} as a learner", member.name, member.node_id, member.rpc_addr)
+                write!(f, "add {} ({}) at {} as a learner", member.name, member.node_id, member.rpc_addr)
             }
             AutopilotAction::Promote { node_id, name, replaces: None } => {
-                write!(f, "make {name} ({node_id:016x}) a voter, since it has caught up")
+                write!(f, "make {name} ({node_id}) a voter, since it has caught up")
             }
             AutopilotAction::Promote { node_id, name, replaces: Some(dead) } => {
-                write!(f, "make {name} ({node_id:016x}) a voter in place of {dead:016x}, which is dead")
+                write!(f, "make {name} ({node_id}) a voter in place of {dead}, which is dead")
             }
             AutopilotAction::PromoteTogether { node_ids } => {
                 write!(f, "make {} voters, since they have caught up", format_ids(node_ids))
@@ -98,15 +98,15 @@ impl fmt::Display for AutopilotAction {
                 write!(f, "complete the interrupted change to the voters {}", format_ids(voters))
             }
             AutopilotAction::Update { node_id, name, level } => {
-                write!(f, "{node_id:016x} is {name} and supports feature level {level}")
+                write!(f, "{node_id} is {name} and supports feature level {level}")
             }
-            AutopilotAction::Remove { node_id, why } => write!(f, "remove {node_id:016x}: {why}"),
+            AutopilotAction::Remove { node_id, why } => write!(f, "remove {node_id}: {why}"),
         }
     }
 }
 
-fn format_ids(node_ids: &BTreeSet<u64>) -> String {
-    node_ids.iter().map(|node_id| format!("{node_id:016x}")).collect::<Vec<_>>().join(", ")
+fn format_ids(node_ids: &BTreeSet<NodeId>) -> String {
+    node_ids.iter().map(|node_id| node_id.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Runs until the node stops. Decides again when gossip or Raft report a change, when a learner makes progress, and
@@ -183,7 +183,7 @@ fn next_grace_end(status: &Status, gossip: &Members, now: Instant, grace: Durati
 }
 
 /// `None` if the member is alive.
-fn absence(gossip: &Members, node_id: u64) -> Option<MemberAbsence> {
+fn absence(gossip: &Members, node_id: NodeId) -> Option<MemberAbsence> {
     match gossip.get(node_id).map(|known| known.state) {
         Some(State::Alive) => None,
         Some(State::Left { at }) => Some(MemberAbsence { since: at, has_left: true }),
@@ -306,7 +306,7 @@ fn learners_to_add(status: &Status, gossip: &Members, unreachable_for: Unreachab
 }
 
 /// This node counts as alive, although gossip lists only the other nodes.
-fn is_alive(status: &Status, gossip: &Members, node_id: u64) -> bool {
+fn is_alive(status: &Status, gossip: &Members, node_id: NodeId) -> bool {
     node_id == status.node_id || gossip.get(node_id).is_some_and(|known| known.is_alive())
 }
 
@@ -338,7 +338,7 @@ fn learner_to_promote(
 fn learners_to_promote_together(status: &Status, gossip: &Members, count: usize) -> Option<AutopilotAction> {
     let learners = status.members.iter().filter(|member| !member.voter && is_alive(status, gossip, member.node_id));
     let caught_up = learners.filter(|learner| learner.matched_index >= Some(status.caught_up_index));
-    let node_ids: BTreeSet<u64> = caught_up.map(|learner| learner.node_id).take(count).collect();
+    let node_ids: BTreeSet<NodeId> = caught_up.map(|learner| learner.node_id).take(count).collect();
     (node_ids.len() == count).then_some(AutopilotAction::PromoteTogether { node_ids })
 }
 
@@ -361,7 +361,7 @@ fn member_to_remove(
 ) -> Option<AutopilotAction> {
     let is_alive = |node_id| is_alive(status, gossip, node_id);
     let voters = status.members.iter().filter(|member| member.voter).count();
-    let has_majority_without = |gone: u64| {
+    let has_majority_without = |gone: NodeId| {
         let rest = || status.members.iter().filter(|member| member.voter && member.node_id != gone);
         rest().filter(|member| is_alive(member.node_id)).count() > rest().count() / 2
     };
@@ -404,7 +404,7 @@ mod tests {
 
     fn member(node_id: u64) -> Member {
         Member {
-            node_id,
+            node_id: NodeId(node_id),
             name: format!("node-{}", node_id % 10),
             rpc_addr: format!("10.0.0.{node_id}:8400"),
             gossip_addr: ([10, 0, 0, node_id as u8], 8401).into(),
@@ -420,7 +420,7 @@ mod tests {
     /// Node 1 leads. Members are given as (node, is a voter), and what gossip says of the others as (node, state).
     fn world(members: &[(u64, bool)], others: &[(u64, State)], started: Instant) -> (Status, Members) {
         let members = members.iter().map(|(node_id, voter)| seedlog_raft::Member {
-            node_id: *node_id,
+            node_id: NodeId(*node_id),
             name: member(*node_id).name,
             rpc_addr: String::new(),
             voter: *voter,
@@ -429,9 +429,9 @@ mod tests {
             matched_index: Some(100),
         });
         let status = Status {
-            node_id: 1,
+            node_id: NodeId(1),
             role: Role::Leader,
-            leader_id: Some(1),
+            leader_id: Some(NodeId(1)),
             term: 1,
             last_index: Some(100),
             committed_index: Some(100),
@@ -443,8 +443,9 @@ mod tests {
             members: members.collect(),
             joint_target_voters: None,
         };
-        let known =
-            |(id, state): &(u64, State)| (*id, KnownNode { member: member(*id), state: *state, incarnation: 1 });
+        let known = |(id, state): &(u64, State)| {
+            (NodeId(*id), KnownNode { member: member(*id), state: *state, incarnation: 1 })
+        };
         let others = others.iter().map(known).collect();
         (status, Members { me: member(1), started, others, join: BTreeMap::new(), copy: None })
     }
@@ -454,9 +455,9 @@ mod tests {
         let now = clock::now();
         let (status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(2))));
-        gossip.others.get_mut(&2).unwrap().member.cluster_id = ClusterId(8);
+        gossip.others.get_mut(&NodeId(2)).unwrap().member.cluster_id = ClusterId(8);
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
-        gossip.others.get_mut(&2).unwrap().member.cluster_id = ClusterId::NONE;
+        gossip.others.get_mut(&NodeId(2)).unwrap().member.cluster_id = ClusterId::NONE;
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
@@ -474,7 +475,7 @@ mod tests {
             super::decide(&status, &gossip, &|_| None, &failures, now, HOUR).unwrap()
         };
         assert_eq!(next(false, [1, 0]), add(4));
-        assert!(matches!(next(false, [1, 1]), AutopilotAction::Promote { node_id: 2, .. }));
+        assert!(matches!(next(false, [1, 1]), AutopilotAction::Promote { node_id: NodeId(2), .. }));
         assert_eq!((next(true, [1, 1]), next(true, [2, 1])), (add(3), add(4)));
     }
 
@@ -483,12 +484,12 @@ mod tests {
         let now = clock::now();
         let (mut status, mut gossip) = world(&[(1, true), (2, true)], &[(2, State::Alive), (3, State::Alive)], now);
         let newer = FeatureLevel(FeatureLevel::PEER_MIN.0 + 1);
-        let noted = |node_id| Some(AutopilotAction::Update { node_id, name: member(node_id).name, level: newer });
-        gossip.others.get_mut(&2).unwrap().member.level = newer.0;
-        assert_eq!(decide(&status, &gossip, now, HOUR), noted(2));
+        let noted = |node_id| Some(AutopilotAction::Update { node_id, name: member(node_id.0).name, level: newer });
+        gossip.others.get_mut(&NodeId(2)).unwrap().member.level = newer.0;
+        assert_eq!(decide(&status, &gossip, now, HOUR), noted(NodeId(2)));
         status.members[1].level = newer;
         gossip.me.level = newer.0;
-        assert_eq!(decide(&status, &gossip, now, HOUR), noted(1));
+        assert_eq!(decide(&status, &gossip, now, HOUR), noted(NodeId(1)));
         status.members[0].level = newer;
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(3))));
         status.level = newer;
@@ -501,7 +502,7 @@ mod tests {
         let (mut status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
         status.level = FeatureLevel::FIRST;
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(2))));
-        gossip.others.get_mut(&2).unwrap().member.level = FeatureLevel::FIRST.0;
+        gossip.others.get_mut(&NodeId(2)).unwrap().member.level = FeatureLevel::FIRST.0;
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
@@ -509,7 +510,7 @@ mod tests {
     async fn a_removed_node_is_not_added_again() {
         let now = clock::now();
         let (status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
-        gossip.others.get_mut(&2).unwrap().member.joining = false;
+        gossip.others.get_mut(&NodeId(2)).unwrap().member.joining = false;
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 
@@ -517,7 +518,7 @@ mod tests {
     async fn a_learner_votes_once_it_has_caught_up() {
         let now = clock::now();
         let (mut status, gossip) = world(&[(1, true), (2, false)], &[(2, State::Alive)], now);
-        let promoted = AutopilotAction::Promote { node_id: 2, name: "node-2".into(), replaces: None };
+        let promoted = AutopilotAction::Promote { node_id: NodeId(2), name: "node-2".into(), replaces: None };
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(promoted));
         for behind in [None, Some(10)] {
             status.members[1].matched_index = behind;
@@ -532,7 +533,8 @@ mod tests {
         let members = [(1, true), (2, true), (3, true), (13, false)];
         let others = [(2, State::Alive), (3, State::Dead { since: now }), (13, State::Alive)];
         let (status, gossip) = world(&members, &others, now);
-        let promoted = AutopilotAction::Promote { node_id: 13, name: "node-3".into(), replaces: Some(3) };
+        let promoted =
+            AutopilotAction::Promote { node_id: NodeId(13), name: "node-3".into(), replaces: Some(NodeId(3)) };
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(promoted));
     }
 
@@ -548,7 +550,7 @@ mod tests {
             super::decide(
                 &status,
                 &gossip,
-                &|node_id| unreachable_for.filter(|_| node_id == 3),
+                &|node_id| unreachable_for.filter(|_| node_id == NodeId(3)),
                 &FailedChanges::new(),
                 now,
                 HOUR,
@@ -562,8 +564,8 @@ mod tests {
         assert_eq!(decided(&[(3, true), (13, false)], alive, silent), None);
         assert_eq!(decided(&[(3, true), (13, true)], dead, silent), None);
         let removed = |node_id| Some(AutopilotAction::Remove { node_id, why: "a running voter has its name" });
-        assert_eq!(decided(&[(3, true), (13, false)], alive, heard), removed(13));
-        assert_eq!(decided(&[(3, false), (13, true)], dead, silent), removed(3));
+        assert_eq!(decided(&[(3, true), (13, false)], alive, heard), removed(NodeId(13)));
+        assert_eq!(decided(&[(3, false), (13, true)], dead, silent), removed(NodeId(3)));
 
         let (status, mut gossip) = world(&[(1, true), (2, true)], &[(2, alive)], now);
         gossip.me.name = "node-2".into();
@@ -590,13 +592,22 @@ mod tests {
         let state = |state| world(&members, &[(2, State::Alive), (3, state), (4, State::Alive)], now);
         let (status, gossip) = state(State::Dead { since: now });
         assert_eq!(decide(&status, &gossip, now + HOUR / 2, HOUR), None);
-        assert!(matches!(decide(&status, &gossip, now + HOUR, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        assert!(matches!(
+            decide(&status, &gossip, now + HOUR, HOUR),
+            Some(AutopilotAction::Remove { node_id: NodeId(3), .. })
+        ));
         let (status, gossip) = state(State::Left { at: now });
-        assert!(matches!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        assert!(matches!(
+            decide(&status, &gossip, now, HOUR),
+            Some(AutopilotAction::Remove { node_id: NodeId(3), .. })
+        ));
         // Gossip never reported node 3, so its grace period begins when this node started.
         let (status, gossip) = world(&members, &[(2, State::Alive), (4, State::Alive)], now);
         assert_eq!(decide(&status, &gossip, now + HOUR / 2, HOUR), None);
-        assert!(matches!(decide(&status, &gossip, now + HOUR, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        assert!(matches!(
+            decide(&status, &gossip, now + HOUR, HOUR),
+            Some(AutopilotAction::Remove { node_id: NodeId(3), .. })
+        ));
     }
 
     #[tokio::test]
@@ -607,7 +618,7 @@ mod tests {
             decide(&status, &gossip, now + HOUR, HOUR)
         };
         assert_eq!(decided(State::Dead { since: now }), None);
-        assert!(matches!(decided(State::Left { at: now }), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        assert!(matches!(decided(State::Left { at: now }), Some(AutopilotAction::Remove { node_id: NodeId(3), .. })));
     }
 
     #[tokio::test]
@@ -629,7 +640,10 @@ mod tests {
         let dead = State::Dead { since: now };
         let members = [(1, true), (2, true), (3, true), (4, true)];
         let (status, gossip) = world(&members, &[(2, State::Alive), (3, dead), (4, dead)], now);
-        assert!(matches!(decide(&status, &gossip, now + HOUR, HOUR), Some(AutopilotAction::Remove { node_id: 3, .. })));
+        assert!(matches!(
+            decide(&status, &gossip, now + HOUR, HOUR),
+            Some(AutopilotAction::Remove { node_id: NodeId(3), .. })
+        ));
         let (status, gossip) = world(&members, &[(2, dead), (3, dead), (4, dead)], now);
         assert_eq!(decide(&status, &gossip, now + HOUR, HOUR), None);
     }
@@ -639,10 +653,10 @@ mod tests {
         let now = clock::now();
         let (mut status, gossip) =
             world(&[(1, true), (2, true), (3, true)], &[(2, State::Alive), (4, State::Alive)], now);
-        status.joint_target_voters = Some(BTreeSet::from([1, 2]));
+        status.joint_target_voters = Some(BTreeSet::from([1, 2].map(NodeId)));
         assert_eq!(
             decide(&status, &gossip, now, HOUR),
-            Some(AutopilotAction::FinishJointChange { voters: BTreeSet::from([1, 2]) })
+            Some(AutopilotAction::FinishJointChange { voters: BTreeSet::from([1, 2].map(NodeId)) })
         );
     }
 

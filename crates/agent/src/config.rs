@@ -4,7 +4,7 @@ use seedlog_auth::Acl;
 use seedlog_gossip::Keys as GossipKeys;
 use seedlog_raft::{HEARTBEAT_MS, NodeConfig};
 use seedlog_runtime::disk::open_files_max;
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::rpc::Dialer;
 use seedlog_runtime::tls::ServerTls;
 use seedlog_runtime::watch;
@@ -121,7 +121,7 @@ fn open_segments_max(default: usize) -> usize {
 impl Config {
     /// The defaults.
     pub fn new(data_dir: PathBuf, rpc_addr: SocketAddr) -> Config {
-        let node = NodeConfig::new(0, ClusterId::NONE, "");
+        let node = NodeConfig::new(NodeId(0), ClusterId::NONE, "");
         let open_segments_max = open_segments_max(node.log.open_segments_max);
         Config {
             data_dir,

@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::names::{clusters, live_nodes, namesakes};
 use seedlog_gossip::Members;
 use seedlog_runtime::clock::Instant;
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -135,7 +135,7 @@ fn describe_contact(gossip: &Members, address: &str) -> String {
     if responses.is_empty() { "not asked yet".to_owned() } else { responses.join("; ") }
 }
 
-fn describe_response(gossip: &Members, found: Option<u64>) -> String {
+fn describe_response(gossip: &Members, found: Option<NodeId>) -> String {
     match found {
         None => "no response".to_owned(),
         Some(node_id) if node_id == gossip.me.node_id => "this node itself".to_owned(),
@@ -159,7 +159,7 @@ mod tests {
 
     fn member(node_id: u64, cluster_id: u128) -> Member {
         Member {
-            node_id,
+            node_id: NodeId(node_id),
             name: format!("node-{node_id}"),
             rpc_addr: format!("10.0.0.{node_id}:8400"),
             gossip_addr: ([10, 0, 0, node_id as u8], 8401).into(),
@@ -178,7 +178,7 @@ mod tests {
         let mut members = Members {
             me: member(1, 0),
             started: clock::now(),
-            others: others.iter().map(|other| (other.0, known(*other))).collect(),
+            others: others.iter().map(|other| (NodeId(other.0), known(*other))).collect(),
             join: BTreeMap::new(),
             copy: None,
         };
@@ -187,7 +187,7 @@ mod tests {
         config.bootstrap = false;
         for node_id in others.iter().map(|other| other.0).chain(silent.iter().copied()) {
             let address = format!("node-{node_id}:8401");
-            let response = (!silent.contains(&node_id)).then_some(node_id);
+            let response = (!silent.contains(&node_id)).then_some(NodeId(node_id));
             let found = BTreeMap::from([(member(node_id, 0).gossip_addr, response)]);
             members.join.insert(address.clone(), Contact { responders: found, error: None });
             config.join.push(address);
@@ -209,7 +209,7 @@ mod tests {
         }
         assert_eq!(founding_level(&config, &members), FeatureLevel(7));
 
-        members.others.remove(&3);
+        members.others.remove(&NodeId(3));
         assert_eq!(founding_level(&config, &members), FeatureLevel::PEER_MIN);
         config.bootstrap_expect.pop();
         assert_eq!(founding_level(&config, &members), FeatureLevel(8));
@@ -241,7 +241,7 @@ mod tests {
         config.bootstrap = true;
         assert!(waits(&config, &members, "node-3:8401"));
         // The node responded, but gossip has not told about it yet.
-        let found = BTreeMap::from([(member(3, 0).gossip_addr, Some(3))]);
+        let found = BTreeMap::from([(member(3, 0).gossip_addr, Some(NodeId(3)))]);
         members.join.insert("node-3:8401".into(), Contact { responders: found, error: None });
         assert!(waits(&config, &members, "gossip about"));
     }
@@ -253,7 +253,7 @@ mod tests {
         config.join.push("late:8401".into());
         let nowhere = Contact { responders: BTreeMap::new(), error: Some("unknown name".into()) };
         members.join.insert("nowhere:8401".into(), nowhere);
-        let found = BTreeMap::from([(member(1, 0).gossip_addr, Some(1))]);
+        let found = BTreeMap::from([(member(1, 0).gossip_addr, Some(NodeId(1)))]);
         config.join.push("me:8401".into());
         members.join.insert("me:8401".into(), Contact { responders: found, error: None });
         let wanted = "; asked node-2:8401 (node-2, in no cluster), node-4:8401 (node-4, in cluster \
@@ -270,9 +270,9 @@ mod tests {
             let (mut config, mut members) = gossip(&[(2, 0)], &[]);
             config.bootstrap = bootstrap;
             config.bootstrap_expect = expect;
-            members.others.get_mut(&2).unwrap().member.founder = true;
+            members.others.get_mut(&NodeId(2)).unwrap().member.founder = true;
             assert!(waits(&config, &members, "node-2 to bootstrap the cluster, because it is also configured to"));
-            members.others.get_mut(&2).unwrap().member.cluster_id = ClusterId(7);
+            members.others.get_mut(&NodeId(2)).unwrap().member.cluster_id = ClusterId(7);
             assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(ClusterId(7)));
         }
     }
@@ -326,9 +326,9 @@ mod tests {
         for (cluster_id, alone) in [(0, FormationDecision::Bootstrap), (7, FormationDecision::Join(ClusterId(7)))] {
             let (mut config, mut members) = gossip(&[(2, cluster_id), (3, cluster_id)], &[]);
             config.bootstrap_expect = vec!["node-1".into(), "node-2".into()];
-            members.others.get_mut(&3).unwrap().member.name = "node-1".into();
+            members.others.get_mut(&NodeId(3)).unwrap().member.name = "node-1".into();
             assert!(waits(&config, &members, "10.0.0.3:8401, which has the same name"));
-            members.others.get_mut(&3).unwrap().state = State::Dead { since: members.started };
+            members.others.get_mut(&NodeId(3)).unwrap().state = State::Dead { since: members.started };
             assert_eq!(decide(&config, &members, members.started), alone);
         }
     }
@@ -336,7 +336,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_between_two_clusters_names_them_and_not_its_namesake() {
         let (config, mut members) = gossip(&[(2, 7), (3, 8)], &[]);
-        members.others.get_mut(&3).unwrap().member.name = "node-1".into();
+        members.others.get_mut(&NodeId(3)).unwrap().member.name = "node-1".into();
         let decided = decide(&config, &members, clock::now());
         assert!(matches!(&decided, FormationDecision::Wait(what) if what.contains("found several")), "{decided:?}");
     }

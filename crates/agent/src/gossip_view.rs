@@ -27,7 +27,7 @@ fn to_api_server(member: &Member, state: State) -> Server {
     };
     let gone_ms = u64::try_from(gone_for.as_millis()).unwrap_or(u64::MAX);
     Server {
-        id: seedlog_server::format_node_id(member.node_id),
+        id: member.node_id.to_string(),
         name: member.name.clone(),
         rpc_addr: member.rpc_addr.clone(),
         cluster_id: if member.cluster_id == ClusterId::NONE { String::new() } else { member.cluster_id.to_string() },

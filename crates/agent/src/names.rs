@@ -63,7 +63,7 @@ pub fn check_new_name(status: &Status, name: &str) -> Result<(), String> {
     let owner = status.members.iter().find(|member| member.name == name);
     match (renamed, owner) {
         (Some(own), Some(other)) => Err(format!(
-            "the member {:016x} has the name {name:?}: start this node as {:?} again, or with an unused name",
+            "the member {} has the name {name:?}: start this node as {:?} again, or with an unused name",
             other.node_id, own.name
         )),
         _ => Ok(()),

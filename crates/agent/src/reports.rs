@@ -4,6 +4,7 @@
 use seedlog_gossip::Members;
 use seedlog_raft::{Node, Status};
 use seedlog_runtime::clock::Instant;
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -15,9 +16,9 @@ const SILENCE_THRESHOLD: Duration = Duration::from_secs(15);
 #[derive(Default)]
 pub struct ClusterEventLogger {
     /// The leader and its term.
-    leader: Option<(u64, u64)>,
+    leader: Option<(NodeId, u64)>,
     /// The members that respond to gossip but not to the leader's calls.
-    silent: BTreeMap<u64, SilentMember>,
+    silent: BTreeMap<NodeId, SilentMember>,
 }
 
 struct SilentMember {
@@ -75,7 +76,7 @@ impl ClusterEventLogger {
 }
 
 /// The name and the id of a member, as `seedlog status` shows them.
-fn format_member(status: &Status, node_id: u64) -> String {
+fn format_member(status: &Status, node_id: NodeId) -> String {
     let member = status.members.iter().find(|member| member.node_id == node_id);
-    member.map_or_else(|| format!("{node_id:016x}"), |member| format!("{} ({node_id:016x})", member.name))
+    member.map_or_else(|| node_id.to_string(), |member| format!("{} ({node_id})", member.name))
 }

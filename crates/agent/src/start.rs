@@ -18,7 +18,7 @@ use seedlog_gossip::{Gossip, Member};
 use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_raft::{Node, NodeConfig, NodeStopSignal, StartContext, StartupRepairStatus};
 use seedlog_runtime::disk::Disk;
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{Mutex, blocking, clock, select, supervisor, watch};
 use seedlog_server::{
@@ -406,11 +406,11 @@ fn serving_node(config: &Config, running: &RunningNode, advertised: &str, stoppi
     }
 }
 
-fn log_started(config: &Config, node_id: u64, listeners: &Listeners) {
+fn log_started(config: &Config, node_id: NodeId, listeners: &Listeners) {
     let name = &config.node_name;
     let rpc_addr = listeners.rpc_addr;
     let external = config.external_addr().map(|addr| format!(", external clients on {addr}")).unwrap_or_default();
     let http = listeners.http_addr.map(|addr| format!(", HTTP on {addr}")).unwrap_or_default();
     let dir = config.data_dir.display();
-    tracing::info!("{name} ({node_id:016x}) serves gRPC on {rpc_addr}{external}{http}; data in {dir}");
+    tracing::info!("{name} ({node_id}) serves gRPC on {rpc_addr}{external}{http}; data in {dir}");
 }

@@ -8,6 +8,7 @@ use crate::tuning;
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::clock::Instant;
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,7 +20,7 @@ const PENDING_HELLOS_MAX: usize = 1024;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Contact {
     /// The addresses to which the name resolves, and the node that responded last at each of them.
-    pub responders: BTreeMap<SocketAddr, Option<u64>>,
+    pub responders: BTreeMap<SocketAddr, Option<NodeId>>,
     /// Why the last attempt to resolve the name failed.
     pub error: Option<String>,
 }
@@ -207,9 +208,9 @@ mod tests {
         let two = "10.0.0.2:1".parse().unwrap();
         let mut contact = Contact::default();
         assert!(!contact.has_responded());
-        contact.responders = [(one, Some(1)), (two, None)].into();
+        contact.responders = [(one, Some(NodeId(1))), (two, None)].into();
         assert!(!contact.has_responded());
-        contact.responders.insert(two, Some(2));
+        contact.responders.insert(two, Some(NodeId(2)));
         assert!(contact.has_responded());
         contact.error = Some("no such name".into());
         assert!(!contact.has_responded());

@@ -3,6 +3,7 @@
 //! A node publishes a change of its data by taking an identity with a higher incarnation, which supersedes the old one.
 
 use crate::member::{BadMember, Member};
+use seedlog_runtime::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -37,7 +38,7 @@ impl TryFrom<UncheckedIdentity> for Identity {
 }
 
 impl Identity {
-    pub fn node_id(&self) -> u64 {
+    pub fn node_id(&self) -> NodeId {
         self.member.node_id
     }
 

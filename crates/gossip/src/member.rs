@@ -1,6 +1,6 @@
 //! [`Member`]: what a node tells other nodes about itself.
 
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ pub const VERSION_BYTES_MAX: usize = 32;
 /// What a node advertises about itself.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Member {
-    pub node_id: u64,
+    pub node_id: NodeId,
     /// A human-readable name. A new node that has the name of a dead voter replaces it.
     pub name: String,
     /// The address of the node's gRPC, `host:port`, as other nodes must dial it.
@@ -80,7 +80,7 @@ pub mod tests {
 
     pub fn member(node_id: u64) -> Member {
         Member {
-            node_id,
+            node_id: NodeId(node_id),
             name: format!("node-{node_id}"),
             rpc_addr: format!("10.0.0.{node_id}:8400"),
             gossip_addr: format!("10.0.0.{node_id}:8401").parse().unwrap(),
@@ -96,7 +96,7 @@ pub mod tests {
     /// The largest valid member.
     pub fn largest() -> Member {
         Member {
-            node_id: u64::MAX,
+            node_id: NodeId(u64::MAX),
             name: "n".repeat(NAME_BYTES_MAX),
             rpc_addr: "r".repeat(RPC_ADDR_BYTES_MAX),
             gossip_addr: "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535".parse().unwrap(),

@@ -7,6 +7,7 @@ use crate::contacts::Contact;
 use crate::identity::Identity;
 use crate::member::Member;
 use seedlog_runtime::clock::Instant;
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -37,7 +38,7 @@ pub struct Members {
     /// When this node started to gossip. Nodes that died earlier are never reported: a node that is not listed has been
     /// gone for at least that long.
     pub started: Instant,
-    pub others: BTreeMap<u64, KnownNode>,
+    pub others: BTreeMap<NodeId, KnownNode>,
     /// The addresses that this node was told to join, and which nodes responded there.
     pub join: BTreeMap<String, Contact>,
     /// The gossip address of another process that has this node's id, because it uses a copy of its data directory.
@@ -70,7 +71,7 @@ impl Members {
         Members { me, started, others: BTreeMap::new(), join: BTreeMap::new(), copy: None }
     }
 
-    pub fn get(&self, node_id: u64) -> Option<&KnownNode> {
+    pub fn get(&self, node_id: NodeId) -> Option<&KnownNode> {
         self.others.get(&node_id)
     }
 
@@ -99,8 +100,8 @@ impl Members {
         &mut self,
         identities: impl Iterator<Item = (&'a Identity, bool)>,
         now: Instant,
-    ) -> Vec<u64> {
-        let mut newest: BTreeMap<u64, (&Identity, bool)> = BTreeMap::new();
+    ) -> Vec<NodeId> {
+        let mut newest: BTreeMap<NodeId, (&Identity, bool)> = BTreeMap::new();
         for (identity, active) in identities.filter(|(identity, _)| identity.node_id() != self.me.node_id) {
             let entry = newest.entry(identity.node_id()).or_insert((identity, active));
             if *identity > *entry.0 {
@@ -215,7 +216,7 @@ mod tests {
         assert_eq!(view.see(&[(identity(1, 5), false), (identity(2, 5), true)]), "1 dead since 2, 2 alive");
         assert_eq!(view.see(&[(identity(1, 5), false), (identity(2, 5), true)]), "1 dead since 2, 2 alive");
         assert_eq!(view.see(&[(identity(1, 6), true), (identity(2, 5), true)]), "1 alive, 2 alive");
-        assert_eq!(view.members.get(1).unwrap().incarnation, 6);
+        assert_eq!(view.members.get(NodeId(1)).unwrap().incarnation, 6);
     }
 
     #[tokio::test]
@@ -236,7 +237,7 @@ mod tests {
         view.see(&[(old.clone(), true)]);
         assert_eq!(view.see(&[(new.clone(), true), (old.clone(), true)]), "1 alive");
         assert_eq!(view.see(&[(new.clone(), true), (old.clone(), false)]), "1 alive");
-        assert_eq!(view.members.get(1).unwrap().member, new.member);
+        assert_eq!(view.members.get(NodeId(1)).unwrap().member, new.member);
         assert_eq!(view.see(&[(new, false), (old, false)]), "1 dead since 4");
     }
 
@@ -271,7 +272,7 @@ mod tests {
         let mut view = View::new();
         assert_eq!(view.see(&[(identity(9, 50), true), (identity(1, 5), false), (leaving(2, 5), true)]), "");
         view.see(&[(identity(3, 5), true), (identity(12, 5), true)]);
-        let alive: Vec<u64> = view.members.alive().iter().map(|member| member.node_id).collect();
+        let alive: Vec<u64> = view.members.alive().iter().map(|member| member.node_id.0).collect();
         assert_eq!(alive, [3, 9, 12]);
     }
 
@@ -285,9 +286,9 @@ mod tests {
         let now = view.start + 4 * SECOND;
         assert!(!view.members.forget_gone_nodes(2 * SECOND, 3, now));
         assert!(view.members.forget_gone_nodes(SECOND, 3, now));
-        assert_eq!(view.members.others.keys().copied().collect::<Vec<_>>(), [2, 3, 4, 5]);
+        assert_eq!(view.members.others.keys().copied().collect::<Vec<_>>(), [2, 3, 4, 5].map(NodeId));
         assert!(view.members.forget_gone_nodes(SECOND, 1, now));
-        assert_eq!(view.members.others.keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
+        assert_eq!(view.members.others.keys().copied().collect::<Vec<_>>(), [3, 4, 5].map(NodeId));
         // foca remembers the nodes for longer, which does not bring them back here.
         let identities: Vec<_> = (1..=5).map(|id| (identity(id, 5), id > 3)).collect();
         assert_eq!(view.see(&identities), "3 dead since 4, 4 alive, 5 alive");

@@ -5,7 +5,7 @@ use crate::members::{KnownNode, Members, State};
 /// Logs the change from `before` to the current state of a node.
 pub fn log_state_change(members: &Members, before: Option<&KnownNode>, current: &KnownNode) {
     let member = &current.member;
-    let node = format_args!("{} ({:016x})", member.name, member.node_id);
+    let node = format_args!("{} ({})", member.name, member.node_id);
     let addr = member.gossip_addr;
     match (before.map(|before| (before.state, before.member.gossip_addr)), current.state) {
         (None, State::Alive) => tracing::info!("{node} is reachable at {addr}"),
@@ -19,7 +19,7 @@ pub fn log_state_change(members: &Members, before: Option<&KnownNode>, current: 
             let successor = members.others.values().find(|other| other.is_alive() && other.member.gossip_addr == addr);
             match successor.map(|other| &other.member) {
                 Some(other) => tracing::warn!(
-                    "{node} is gone: another node, {} ({:016x}), has its address {addr}",
+                    "{node} is gone: another node, {} ({}), has its address {addr}",
                     other.name,
                     other.node_id
                 ),

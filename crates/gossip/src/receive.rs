@@ -194,6 +194,7 @@ pub mod tests {
     use foca::{Codec, Header, Member, PostcardCodec, State};
     use rand::RngExt;
     use rand_chacha::ChaCha12Rng;
+    use seedlog_runtime::ids::NodeId;
     use seedlog_runtime::rng::keyed;
     use seedlog_runtime::udp::Socket;
     use std::sync::Arc;
@@ -240,7 +241,9 @@ pub mod tests {
         match rng.random_range(0..10) {
             0 => return Packet::Hello { nonce: rng.random() }.encode(),
             1 => return Packet::HelloReply { nonce: rng.random_range(0..3), identity: any_identity(rng) }.encode(),
-            2 => return Packet::NewerIncarnation { node_id: ME, incarnation: rng.random_range(0..100) }.encode(),
+            2 => {
+                return Packet::NewerIncarnation { node_id: NodeId(ME), incarnation: rng.random_range(0..100) }.encode();
+            }
             _ => {}
         }
         let dst = if rng.random_bool(0.8) { me.clone() } else { any_identity(rng) };
@@ -294,16 +297,16 @@ pub mod tests {
         let other = identity(2, 50);
         let past = identity(3, 900);
         gossip_from(&mut task, &other, Some(Member::new(past.clone(), 0, State::Down)));
-        assert!(task.members.get(3).is_none(), "who was gone before is not listed");
+        assert!(task.members.get(NodeId(3)).is_none(), "who was gone before is not listed");
         let mut now = identity(3, 100);
         now.member.gossip_addr = "10.0.0.99:8401".parse().unwrap();
         task.outbox.packets.clear();
         gossip_from(&mut task, &now, None);
-        let known = Packet::NewerIncarnation { node_id: 3, incarnation: 900 }.encode();
+        let known = Packet::NewerIncarnation { node_id: NodeId(3), incarnation: 900 }.encode();
         let is_sent = task.outbox.packets.iter().any(|(to, bytes)| *to == now.member.gossip_addr && *bytes == known);
         assert!(is_sent, "it cannot know how to be taken in");
         gossip_from(&mut task, &now.with_incarnation_above(900), None);
-        assert!(task.members.get(3).is_some_and(|known| known.is_alive() && known.member == now.member));
+        assert!(task.members.get(NodeId(3)).is_some_and(|known| known.is_alive() && known.member == now.member));
     }
 
     #[tokio::test]
@@ -324,7 +327,7 @@ pub mod tests {
         }
         assert_eq!((crowded.foca.num_members(), mourning.timers.len()), (ADDRESSES_MAX, TIMERS_MAX));
         gossip_from(&mut mourning, &sender.with_incarnation_above(70), None);
-        assert_eq!(mourning.members.get(2).unwrap().incarnation, 71, "a known address is still heard");
+        assert_eq!(mourning.members.get(NodeId(2)).unwrap().incarnation, 71, "a known address is still heard");
     }
 
     /// Valid datagrams in impossible orders and from impossible senders, and damaged ones.
@@ -347,7 +350,11 @@ pub mod tests {
             }
             let counters = *task.counters.lock();
             assert!(counters.garbage > 100 && counters.foreign > 10, "too little was damaged: {counters:?}");
-            assert!(!task.members.others.contains_key(&ME) && task.members.others.len() >= 2, "{:?}", task.members);
+            assert!(
+                !task.members.others.contains_key(&NodeId(ME)) && task.members.others.len() >= 2,
+                "{:?}",
+                task.members
+            );
             assert_eq!(task.foca.identity().member, identity(ME, 0).member, "only this node changes its own data");
         }
     }

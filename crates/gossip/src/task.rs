@@ -20,6 +20,7 @@ use foca::{Foca, NoCustomBroadcast, PostcardCodec};
 use rand::RngExt;
 use rand_chacha::ChaCha12Rng;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{rng, watch};
 use std::collections::BTreeSet;
@@ -77,7 +78,7 @@ pub struct GossipTask {
     pub(crate) contacts: ContactSchedule,
     pub(crate) counters: Arc<SharedCounters>,
     /// The node ids of the members that are suspected.
-    suspects: BTreeSet<u64>,
+    suspects: BTreeSet<NodeId>,
     pub(crate) timers: Timers<Timer>,
     members_sender: watch::Sender<Arc<Members>>,
     lookup_sender: mpsc::UnboundedSender<JoinLookup>,
@@ -357,7 +358,7 @@ impl GossipTask {
     /// Updates the counters of suspicions by polling foca, which sends no notifications about them.
     fn count_suspects(&mut self) {
         let suspected = self.foca.iter_members().filter(|member| member.state() == foca::State::Suspect);
-        let suspects: BTreeSet<u64> = suspected.map(|member| member.id().node_id()).collect();
+        let suspects: BTreeSet<NodeId> = suspected.map(|member| member.id().node_id()).collect();
         self.counters.lock().suspicions += suspects.difference(&self.suspects).count() as u64;
         self.counters.lock().suspects = suspects.len() as u64;
         self.suspects = suspects;

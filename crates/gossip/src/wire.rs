@@ -17,6 +17,7 @@
 //! Integers are little-endian. postcard does not describe its fields, so each change of a payload needs a new version.
 
 use crate::identity::Identity;
+use seedlog_runtime::ids::NodeId;
 
 pub const VERSION: u8 = 2;
 pub const SEALED_VERSION: u8 = 3;
@@ -37,7 +38,7 @@ pub enum Packet<'a> {
     /// The response to the `Hello` with this nonce.
     HelloReply { nonce: u64, identity: Identity },
     /// Tells a node that its identity is outdated, and which incarnation it must exceed.
-    NewerIncarnation { node_id: u64, incarnation: u64 },
+    NewerIncarnation { node_id: NodeId, incarnation: u64 },
     /// Asks for a datagram again, because it was encrypted for another session: see `seal.rs`.
     ResendRequest { number: u32 },
 }
@@ -71,7 +72,7 @@ impl Packet<'_> {
             }
             Packet::NewerIncarnation { node_id, incarnation } => {
                 bytes.push(3);
-                bytes.extend_from_slice(&node_id.to_le_bytes());
+                bytes.extend_from_slice(&node_id.0.to_le_bytes());
                 bytes.extend_from_slice(&incarnation.to_le_bytes());
             }
             Packet::ResendRequest { number } => {
@@ -107,7 +108,7 @@ impl Packet<'_> {
                 rest = after;
                 Packet::HelloReply { nonce, identity }
             }
-            3 => Packet::NewerIncarnation { node_id: take_u64(&mut rest)?, incarnation: take_u64(&mut rest)? },
+            3 => Packet::NewerIncarnation { node_id: NodeId(take_u64(&mut rest)?), incarnation: take_u64(&mut rest)? },
             4 => return Some(Packet::ResendRequest { number: u32::from_le_bytes(rest.try_into().ok()?) }),
             _ => return None,
         };
@@ -138,7 +139,7 @@ mod tests {
             Packet::Foca(b""),
             Packet::Hello { nonce: u64::MAX },
             Packet::HelloReply { nonce: 7, identity: identity(3, 9) },
-            Packet::NewerIncarnation { node_id: 3, incarnation: 1 << 40 },
+            Packet::NewerIncarnation { node_id: NodeId(3), incarnation: 1 << 40 },
             Packet::ResendRequest { number: 1 << 20 },
         ];
         for packet in packets {
@@ -171,7 +172,7 @@ mod tests {
         assert_eq!(Packet::decode(b"GET / HTTP/1.1"), Err(PacketDecodeError::Foreign { version: Some(b'G') }));
         for packet in [
             Packet::HelloReply { nonce: 7, identity: identity(3, 9) },
-            Packet::NewerIncarnation { node_id: 3, incarnation: 4 },
+            Packet::NewerIncarnation { node_id: NodeId(3), incarnation: 4 },
         ] {
             let mut bytes = packet.encode();
             for len in 1..bytes.len() {

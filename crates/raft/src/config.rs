@@ -1,6 +1,6 @@
 //! The settings of a node, and the configuration of openraft that follows from them.
 
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Dialer;
 use seedlog_state::FeatureLevel;
@@ -20,7 +20,7 @@ const DISK_STALL_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// The configuration of a [`Node`](crate::Node). [`NodeConfig::new`] sets the defaults.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
-    pub node_id: u64,
+    pub node_id: NodeId,
     pub cluster_id: ClusterId,
     /// The node's name in messages for people.
     pub node_name: String,
@@ -76,7 +76,7 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    pub fn new(node_id: u64, cluster_id: ClusterId, rpc_addr: impl Into<String>) -> NodeConfig {
+    pub fn new(node_id: NodeId, cluster_id: ClusterId, rpc_addr: impl Into<String>) -> NodeConfig {
         NodeConfig {
             node_id,
             cluster_id,

@@ -3,6 +3,7 @@
 use crate::stop::StopReason;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::OpenError;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::UnreadablePayload;
 use seedlog_state::refusal::Refusal;
 use seedlog_state::{FeatureLevel, Outcome};
@@ -39,7 +40,7 @@ impl StartError {
 /// The last known leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
-    pub node_id: u64,
+    pub node_id: NodeId,
     pub rpc_addr: String,
 }
 
@@ -117,27 +118,27 @@ pub struct StoppedBeforeReady(pub StopReason);
 pub enum ChangeError {
     #[error("this node is not the leader")]
     NotLeader { leader: Option<LeaderHint> },
-    #[error("node {node_id:016x} is not a member of this cluster")]
-    NoMember { node_id: u64 },
-    #[error("node {node_id:016x} is not a voter, and cannot lead")]
-    NoVoter { node_id: u64 },
-    #[error("{name} ({node_id:016x}) cannot take over the leadership: {reason}")]
-    CannotLead { node_id: u64, name: String, reason: String },
+    #[error("node {node_id} is not a member of this cluster")]
+    NoMember { node_id: NodeId },
+    #[error("node {node_id} is not a voter, and cannot lead")]
+    NoVoter { node_id: NodeId },
+    #[error("{name} ({node_id}) cannot take over the leadership: {reason}")]
+    CannotLead { node_id: NodeId, name: String, reason: String },
     /// The leadership was given up, and another node than the wanted one has it now.
-    #[error("node {leader:016x} won the election instead")]
-    OtherLeads { leader: u64 },
-    #[error("node {node_id:016x} is the only voter; add another voter first")]
-    LastVoter { node_id: u64 },
+    #[error("node {leader} won the election instead")]
+    OtherLeads { leader: NodeId },
+    #[error("node {node_id} is the only voter; add another voter first")]
+    LastVoter { node_id: NodeId },
     #[error("another membership change is in progress; try again later")]
     InProgress,
-    #[error("node {node_id:016x} is not a voter; only a voter can be replaced")]
-    NoPlace { node_id: u64 },
-    #[error("node {node_id:016x} is already a voter; remove the other node instead")]
-    AlreadyVoter { node_id: u64 },
-    #[error("the leader cannot reach node {node_id:016x}")]
-    NotAlive { node_id: u64 },
-    #[error("node {node_id:016x} is receiving the log and is {behind} entries behind; try again later")]
-    NotCaughtUp { node_id: u64, behind: u64 },
+    #[error("node {node_id} is not a voter; only a voter can be replaced")]
+    NoPlace { node_id: NodeId },
+    #[error("node {node_id} is already a voter; remove the other node instead")]
+    AlreadyVoter { node_id: NodeId },
+    #[error("the leader cannot reach node {node_id}")]
+    NotAlive { node_id: NodeId },
+    #[error("node {node_id} is receiving the log and is {behind} entries behind; try again later")]
+    NotCaughtUp { node_id: NodeId, behind: u64 },
     #[error(
         "the cluster would stop: only {alive} of its {voters} voters would store entries after this change, and \
          {silent} would not"
@@ -188,6 +189,6 @@ mod tests {
         assert!(matches!(forwarded(ChangeError::Stopped(StopReason::Shutdown)), ChangeError::NotLeader { .. }));
         assert!(matches!(forwarded(ChangeError::NotLeader { leader: None }), ChangeError::NotLeader { .. }));
         assert!(matches!(forwarded(ChangeError::Unknown { reason: String::new() }), ChangeError::Unknown { .. }));
-        assert!(matches!(forwarded(ChangeError::NotAlive { node_id: 1 }), ChangeError::Refused { .. }));
+        assert!(matches!(forwarded(ChangeError::NotAlive { node_id: NodeId(1) }), ChangeError::Refused { .. }));
     }
 }

@@ -8,7 +8,7 @@ use crate::storage::vote::VoteFile;
 use crate::types::Vote;
 use seedlog_log::{DataDir, Identity, OpenError, atomic_file, verify_data_dir};
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ fn check_vote_file(bytes: &[u8]) {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
     let dir = Path::new("/data");
     disk.create_dir_all(dir).expect("an empty disk");
-    let owner = Identity { cluster_id: ClusterId(3), node_id: 4 };
+    let owner = Identity { cluster_id: ClusterId(3), node_id: NodeId(4) };
     let path = dir.join("vote");
     let file = VoteFile::new(disk.clone(), dir, owner);
     assert!(file.read().expect("there is none").is_none());
@@ -136,10 +136,10 @@ mod tests {
     fn the_samples_hold() {
         let disk = SimDisk::new(1);
         let root = Path::new("/data");
-        let owner = Identity { cluster_id: ClusterId(3), node_id: 4 };
+        let owner = Identity { cluster_id: ClusterId(3), node_id: NodeId(4) };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         DataDir::open(&shared, root, || owner).unwrap().note_log().unwrap();
-        VoteFile::new(shared.clone(), root, owner).save(&Vote::new_committed(3, 4)).unwrap();
+        VoteFile::new(shared.clone(), root, owner).save(&Vote::new_committed(3, NodeId(4))).unwrap();
         for name in ["identity", "vote"] {
             let whole = disk.cached_bytes(&root.join(name)).unwrap();
             // The body alone is a sample, too.

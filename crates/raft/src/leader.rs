@@ -10,6 +10,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::ForwardToLeader;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::select;
 
 /// The node that leads, as far as this node knows.
@@ -78,10 +79,10 @@ impl Node {
     }
 
     /// Formats the name and the id of a member for log messages.
-    pub(crate) fn name_of(&self, node_id: u64) -> String {
+    pub(crate) fn name_of(&self, node_id: NodeId) -> String {
         let metrics = self.server_metrics().borrow_watched();
         let peer = metrics.membership_config.membership().get_node(&node_id);
-        format!("{} ({node_id:016x})", peer.map_or("", |peer| peer.name.as_str()))
+        format!("{} ({node_id})", peer.map_or("", |peer| peer.name.as_str()))
     }
 
     /// Waits for a leader until `deadline`.

@@ -22,6 +22,7 @@ use crate::types::TypeConfig;
 use openraft::errors::Fatal;
 use openraft::type_config::alias::WatchReceiverOf;
 use seedlog_log::SegmentRepairer;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{FairPermit, ResourceOwner, clock, select, supervisor, watch};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
@@ -213,12 +214,12 @@ impl Node {
     }
 
     /// The address of another node; empty if this node does not know it.
-    pub(crate) fn known_address(&self, node_id: u64) -> String {
+    pub(crate) fn known_address(&self, node_id: NodeId) -> String {
         self.known_addresses().remove(&node_id).unwrap_or_default()
     }
 
     /// The addresses of all other nodes that this node knows.
-    pub(crate) fn known_addresses(&self) -> BTreeMap<u64, String> {
+    pub(crate) fn known_addresses(&self) -> BTreeMap<NodeId, String> {
         let membership = self.applied().membership.clone();
         peer_addresses(self.addresses(), &membership, self.config().node_id)
     }

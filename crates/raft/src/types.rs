@@ -7,6 +7,7 @@ use derive_more::Display;
 use openraft::entry::RaftEntry as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, StoredMembershipOf};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::checkpoint::{Checkpoint, LazyCheckpoint};
 use seedlog_state::entry::{BadPayload, CheckedBytes, Entry, EntryId, EntryKind};
 use seedlog_state::{FeatureLevel, Outcome};
@@ -20,13 +21,13 @@ pub struct TypeConfig;
 impl openraft::RaftTypeConfig for TypeConfig {
     type D = Proposal;
     type R = Outcome;
-    type NodeId = u64;
+    type NodeId = NodeId;
     type Node = Peer;
     type Term = u64;
-    type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
+    type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
     type Membership = Membership;
-    type MembershipEdit = openraft::ChangeMembers<u64, Peer>;
+    type MembershipEdit = openraft::ChangeMembers<NodeId, Peer>;
     type Payload = Payload;
     type Entry = openraft::Entry<<Self::LeaderId as openraft::vote::RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = NodeRuntime;
@@ -38,7 +39,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
 pub type RaftEntry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub type Payload = openraft::EntryPayload<Proposal, Membership>;
 pub type LogId = LogIdOf<TypeConfig>;
-pub type Membership = openraft::Membership<u64, Peer>;
+pub type Membership = openraft::Membership<NodeId, Peer>;
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 pub type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, LazyCheckpoint>;
@@ -168,7 +169,7 @@ mod tests {
         let id = log_id(EntryId { term: 3, index: 7 });
         let proposal = |command| Proposal::new(command, 5, Bytes::from_static(b"payload").into());
         let membership = Membership::from(BTreeMap::from([(
-            u64::MAX,
+            NodeId(u64::MAX),
             Peer { name: "a".into(), rpc_addr: "a:1".into(), level: FeatureLevel(2) },
         )]));
         let payloads = [

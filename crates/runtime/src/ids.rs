@@ -1,6 +1,6 @@
-//! The id of a cluster.
+//! The ids of clusters and nodes.
 
-use derive_more::Display;
+use derive_more::{Display, From};
 use serde::{Deserialize, Serialize};
 use std::num::ParseIntError;
 use std::str::FromStr;
@@ -21,5 +21,19 @@ impl FromStr for ClusterId {
 
     fn from_str(text: &str) -> Result<ClusterId, ParseIntError> {
         u128::from_str_radix(text, 16).map(ClusterId)
+    }
+}
+
+/// Random, and new for each data directory. Its text has 16 hex digits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Display, From, Serialize, Deserialize)]
+#[display("{_0:016x}")]
+#[serde(transparent)]
+pub struct NodeId(pub u64);
+
+impl FromStr for NodeId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<NodeId, ParseIntError> {
+        u64::from_str_radix(text, 16).map(NodeId)
     }
 }

@@ -1,6 +1,7 @@
 //! [`ClientName`], by which a node knows a client, and [`ResourceOwner`], the application that it charges for a
 //! connection or for a place in one of its queues.
 
+use crate::ids::NodeId;
 use seedlog_shares::name_stem;
 use std::fmt;
 use std::net::IpAddr;
@@ -38,7 +39,7 @@ pub enum ResourceOwner {
     #[default]
     ThisNode,
     /// All writes that a follower forwards. They arrive in one stream, whose order must be kept.
-    Follower { node_id: u64 },
+    Follower { node_id: NodeId },
     /// An authenticated client, by the subject of its [`Identity`](crate::rpc::Identity).
     Principal(Arc<str>),
     /// A client without authentication. Only Kafka clients have a client id.

@@ -2,20 +2,20 @@
 //!
 //! The translation preserves whether a change may have taken effect: if so, the result is [`ApiError::OutcomeUnknown`].
 
-use crate::ids::format_node_id;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Bookmark;
 use seedlog_raft::{ChangeError, ProposeError, ReadError, StopReason};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 
 /// `asked` is the node that the request named.
-pub fn from_change_error(error: ChangeError, asked: Option<u64>, is_member: impl Fn(u64) -> bool) -> ApiError {
+pub fn from_change_error(error: ChangeError, asked: Option<NodeId>, is_member: impl Fn(NodeId) -> bool) -> ApiError {
     match error {
         ChangeError::NotLeader { .. } => ApiError::NoLeader,
-        ChangeError::NoMember { node_id } => ApiError::UnknownServer { id: format_node_id(node_id) },
-        ChangeError::NoVoter { node_id } if is_member(node_id) => ApiError::NotAVoter { id: format_node_id(node_id) },
-        ChangeError::NoVoter { node_id } => ApiError::UnknownServer { id: format_node_id(node_id) },
-        ChangeError::LastVoter { node_id } => ApiError::LastVoter { id: format_node_id(node_id) },
+        ChangeError::NoMember { node_id } => ApiError::UnknownServer { id: node_id.to_string() },
+        ChangeError::NoVoter { node_id } if is_member(node_id) => ApiError::NotAVoter { id: node_id.to_string() },
+        ChangeError::NoVoter { node_id } => ApiError::UnknownServer { id: node_id.to_string() },
+        ChangeError::LastVoter { node_id } => ApiError::LastVoter { id: node_id.to_string() },
         ChangeError::InProgress => ApiError::ChangeInProgress,
         ref refused @ (ChangeError::NoPlace { .. }
         | ChangeError::AlreadyVoter { .. }
@@ -27,7 +27,7 @@ pub fn from_change_error(error: ChangeError, asked: Option<u64>, is_member: impl
         | ChangeError::NoLiveMajority { .. }) => ApiError::ChangeRefused { what: refused.to_string() },
         // The leader is another node, which sends the reason as text.
         ChangeError::Refused { .. } if asked.is_some_and(|asked| !is_member(asked)) => {
-            ApiError::UnknownServer { id: asked.map(format_node_id).unwrap_or_default() }
+            ApiError::UnknownServer { id: asked.map(|id| id.to_string()).unwrap_or_default() }
         }
         ChangeError::Refused { reason } => ApiError::ChangeRefused { what: reason },
         ChangeError::Unknown { reason } => {
@@ -156,15 +156,15 @@ mod tests {
 
     #[test]
     fn a_refused_membership_change_names_the_reason_and_the_server() {
-        let converted = |error, asked| from_change_error(error, Some(asked), |node_id| node_id < 10);
-        let id = |node_id| format_node_id(node_id);
+        let converted = |error, asked| from_change_error(error, Some(NodeId(asked)), |node_id| node_id < NodeId(10));
+        let id = |node_id| NodeId(node_id).to_string();
         let no_majority = ChangeError::NoLiveMajority { alive: 1, voters: 2, silent: "node-2".to_owned() };
         let refused = |reason: &str| ChangeError::Refused { reason: reason.to_owned() };
         for (error, asked, wanted) in [
-            (ChangeError::NoMember { node_id: 11 }, 11, ApiError::UnknownServer { id: id(11) }),
-            (ChangeError::NoVoter { node_id: 3 }, 3, ApiError::NotAVoter { id: id(3) }),
-            (ChangeError::NoVoter { node_id: 11 }, 11, ApiError::UnknownServer { id: id(11) }),
-            (ChangeError::LastVoter { node_id: 1 }, 1, ApiError::LastVoter { id: id(1) }),
+            (ChangeError::NoMember { node_id: NodeId(11) }, 11, ApiError::UnknownServer { id: id(11) }),
+            (ChangeError::NoVoter { node_id: NodeId(3) }, 3, ApiError::NotAVoter { id: id(3) }),
+            (ChangeError::NoVoter { node_id: NodeId(11) }, 11, ApiError::UnknownServer { id: id(11) }),
+            (ChangeError::LastVoter { node_id: NodeId(1) }, 1, ApiError::LastVoter { id: id(1) }),
             (ChangeError::InProgress, 1, ApiError::ChangeInProgress),
             (no_majority.clone(), 1, ApiError::ChangeRefused { what: no_majority.to_string() }),
             (refused("no"), 1, ApiError::ChangeRefused { what: "no".into() }),
@@ -173,7 +173,7 @@ mod tests {
             (ChangeError::Unknown { reason: "late".into() }, 1, ApiError::OutcomeUnknown),
             (ChangeError::Stopped(StopReason::Shutdown), 1, ApiError::OutcomeUnknown),
         ] {
-            assert_eq!(converted(error.clone(), asked), wanted, "{error:?}");
+            assert_eq!(converted(error.clone(), NodeId(asked).0), wanted, "{error:?}");
         }
     }
 }

@@ -38,7 +38,6 @@ mod grpc;
 mod guard;
 #[cfg(feature = "http")]
 pub mod http;
-mod ids;
 mod kafka;
 mod limits;
 #[cfg(feature = "http")]
@@ -64,7 +63,6 @@ pub use diagnostics::Diagnostics;
 pub use diagnostics::program::{FILE_DAMAGED, HostProgram, finding};
 pub use endpoints::Endpoints;
 pub use guard::PasswordSettings;
-pub use ids::format_node_id;
 pub use kafka::KafkaState;
 pub use limits::{BadLimit, Limits, MESSAGE_BYTES_MAX};
 pub use native::NativeState;

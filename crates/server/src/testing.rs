@@ -4,7 +4,7 @@ use crate::*;
 use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{Node, NodeConfig};
 use seedlog_runtime::disk::{Disk as _, SimDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_trace::{Sampling, Tracer};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ pub async fn serving() -> ServingNode {
 
 pub async fn serving_from(disk: &SimDisk) -> ServingNode {
     disk.create_dir_all("/raft/0".as_ref()).unwrap();
-    let mut config = NodeConfig { scrub_bytes_per_s: 0, ..NodeConfig::new(0xA, ClusterId(0xC), "127.0.0.1:8400") };
+    let mut config =
+        NodeConfig { scrub_bytes_per_s: 0, ..NodeConfig::new(NodeId(0xA), ClusterId(0xC), "127.0.0.1:8400") };
     config.log.segment_bytes_max = 4096;
     // Only calls of clients with a trace of their own are traced.
     config.tracer = Tracer::new(Sampling { ratio: "0".parse().unwrap(), slow: Duration::MAX }).0;

@@ -211,6 +211,7 @@ fn undisturbed_and_connected(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seedlog_runtime::ids::NodeId;
 
     const SECOND: u64 = 1_000_000_000;
     const HEARTBEAT_MS: u64 = 150;
@@ -218,8 +219,8 @@ mod tests {
     fn node(number: u32, vote: (u64, u64)) -> Observation {
         let node_id = u64::from(number);
         Observation {
-            node_id,
-            vote: Some(ObservedVote { term: vote.0, granted: vote.1 != node_id, node_id: vote.1 }),
+            node_id: NodeId(node_id),
+            vote: Some(ObservedVote { term: vote.0, granted: vote.1 != node_id, node_id: NodeId(vote.1) }),
             term: vote.0,
             leads: None,
             last: None,
@@ -232,7 +233,7 @@ mod tests {
             memory_cuts: 0,
             committed: None,
             applied: None,
-            voters: vec![vec![1, 2, 3]],
+            voters: vec![[1, 2, 3].map(NodeId).to_vec()],
             voters_since: None,
             is_transferring: false,
             learners: vec![],
@@ -242,12 +243,12 @@ mod tests {
     }
 
     fn leads(number: u32, term: u64) -> Observation {
-        let vote = Some(ObservedVote { term, granted: true, node_id: u64::from(number) });
+        let vote = Some(ObservedVote { term, granted: true, node_id: NodeId(u64::from(number)) });
         Observation { leads: Some(term), vote, ..node(number, (term, 0)) }
     }
 
     fn nodes(of: [Observation; 3]) -> BTreeMap<u32, Observation> {
-        of.into_iter().map(|node| (node.node_id as u32, node)).collect()
+        of.into_iter().map(|node| (node.node_id.0 as u32, node)).collect()
     }
 
     fn healthy() -> Health {

@@ -4,6 +4,7 @@
 use crate::model::RecordCounts;
 use seedlog_log::{Config, DataDir, Identity};
 use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::ids::NodeId;
 use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub fn check(disk: &SimDisk, root: &Path, owner: Identity, expected: RecordCount
         return Err(format!("they have {found:?}, expected {expected:?}").into());
     }
 
-    let stranger = Config { owner: Identity { node_id: !owner.node_id, ..owner }, ..Config::default() };
+    let stranger = Config { owner: Identity { node_id: NodeId(!owner.node_id.0), ..owner }, ..Config::default() };
     if seedlog_log::open(Arc::new(copy), &DataDir::raft_dir_of(root), stranger).is_ok() {
         return Err("another node can open them".into());
     }

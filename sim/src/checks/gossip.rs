@@ -3,6 +3,7 @@
 //!
 //! At all times, no two encrypted datagrams have the same nonce, which would reveal their contents.
 
+use seedlog_runtime::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After heal, every node sees every other node within this simulated time. Gossip needs at most ten probe intervals to
@@ -56,10 +57,10 @@ impl FalseDeaths {
 }
 
 /// By node id: the node ids that this node sees alive.
-pub type GossipViews = BTreeMap<u64, Vec<u64>>;
+pub type GossipViews = BTreeMap<NodeId, Vec<NodeId>>;
 
 /// The first node that does not see a running node, and that running node.
-pub fn find_unseen_node(views: &GossipViews) -> Option<(u64, u64)> {
+pub fn find_unseen_node(views: &GossipViews) -> Option<(NodeId, NodeId)> {
     views.iter().find_map(|(observer, alive)| {
         let missing = views.keys().find(|node_id| *node_id != observer && !alive.contains(node_id));
         missing.map(|missing| (*observer, *missing))
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     fn views(of: &[(u64, &[u64])]) -> GossipViews {
-        of.iter().map(|(observer, alive)| (*observer, alive.to_vec())).collect()
+        of.iter().map(|(observer, alive)| (NodeId(*observer), alive.iter().copied().map(NodeId).collect())).collect()
     }
 
     #[test]
@@ -109,6 +110,6 @@ mod tests {
 
     #[test]
     fn canary_one_that_is_not_seen() {
-        assert_eq!(find_unseen_node(&views(&[(1, &[1, 2]), (2, &[2])])), Some((2, 1)));
+        assert_eq!(find_unseen_node(&views(&[(1, &[1, 2]), (2, &[2])])), Some((NodeId(2), NodeId(1))));
     }
 }

@@ -11,24 +11,25 @@
 //! what is wrong.
 
 use seedlog_raft::{Observation, ObservedVote};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct RaftCheck {
     /// By term: the leader's node id.
-    leaders: BTreeMap<u64, u64>,
+    leaders: BTreeMap<u64, NodeId>,
     /// By index: the term of the entry. Has only entries that were the last committed or applied one on some node.
     terms: BTreeMap<u64, u64>,
     /// By term: the highest index that has it in `terms`.
     term_ends: BTreeMap<u64, u64>,
-    nodes: BTreeMap<u64, LastReport>,
+    nodes: BTreeMap<NodeId, LastReport>,
     /// By the entry that set them: the voters and learners of each committed membership.
-    memberships: BTreeMap<EntryId, (Vec<Vec<u64>>, Vec<u64>)>,
+    memberships: BTreeMap<EntryId, (Vec<Vec<NodeId>>, Vec<NodeId>)>,
     /// The last entry that a node reported as committed.
     committed: Option<EntryId>,
     /// Rare states since the last [`RaftCheck::take_rare_states`], each with its node id.
-    rare_states: Vec<(&'static str, u64)>,
+    rare_states: Vec<(&'static str, NodeId)>,
 }
 
 /// The last report of one node id.
@@ -90,7 +91,7 @@ impl RaftCheck {
     }
 
     /// The process ended: state that was only in memory is gone.
-    pub fn note_process_end(&mut self, node_id: u64) {
+    pub fn note_process_end(&mut self, node_id: NodeId) {
         if let Some(report) = self.nodes.get_mut(&node_id) {
             report.cuts = 0;
             report.leads = None;
@@ -99,7 +100,7 @@ impl RaftCheck {
     }
 
     /// Returns the rare states since the last call, each with its node id.
-    pub fn take_rare_states(&mut self) -> Vec<(&'static str, u64)> {
+    pub fn take_rare_states(&mut self) -> Vec<(&'static str, NodeId)> {
         std::mem::take(&mut self.rare_states)
     }
 
@@ -112,13 +113,13 @@ impl RaftCheck {
         let before = self.nodes.get(&node.node_id).and_then(|report| report.vote);
         let name = node.node_id;
         match (before, node.vote) {
-            (Some(before), None) => return Err(format!("node {name:x} has forgotten its vote {before:?}")),
+            (Some(before), None) => return Err(format!("node {name} has forgotten its vote {before:?}")),
             (Some(before), Some(now)) => {
                 let lost_grant = before.granted && !now.granted;
                 let changed_candidate = before.granted == now.granted && before.node_id != now.node_id;
                 let changed_within_term = now.term == before.term && (lost_grant || changed_candidate);
                 if now.term < before.term || changed_within_term {
-                    return Err(format!("the vote of node {name:x} went back from {before:?} to {now:?}"));
+                    return Err(format!("the vote of node {name} went back from {before:?} to {now:?}"));
                 }
             }
             (None, _) => {}
@@ -130,10 +131,10 @@ impl RaftCheck {
         }
     }
 
-    fn record_leader(&mut self, term: u64, leader: u64, reporter: u64) -> Result<(), String> {
+    fn record_leader(&mut self, term: u64, leader: NodeId, reporter: NodeId) -> Result<(), String> {
         match self.leaders.insert(term, leader) {
             Some(other) if other != leader => {
-                Err(format!("node {reporter:x} says that {leader:x} leads term {term}, which {other:x} led"))
+                Err(format!("node {reporter} says that {leader} leads term {term}, which {other} led"))
             }
             None if self.leaders.len() > 1 => {
                 self.rare_states.push(("leader_change", leader));
@@ -169,20 +170,20 @@ impl RaftCheck {
     fn check_entries(&mut self, node: &Observation) -> Result<(), String> {
         let name = node.node_id;
         if node.applied > node.committed.max(node.purged) {
-            let what = format!("node {name:x} has applied {:?}, committed is {:?}", node.applied, node.committed);
+            let what = format!("node {name} has applied {:?}, committed is {:?}", node.applied, node.committed);
             return Err(what);
         }
 
         // Compares with the log, not with `committed`: before a node installs a snapshot, it knows that the snapshot's
         // last entry is committed.
         if node.applied > node.last.max(node.purged) {
-            return Err(format!("node {name:x} has applied {:?}, its log ends at {:?}", node.applied, node.last));
+            return Err(format!("node {name} has applied {:?}, its log ends at {:?}", node.applied, node.last));
         }
 
         let before = self.nodes.get(&name).and_then(|report| report.committed);
         if node.committed < before {
             return Err(format!(
-                "the last committed entry of node {name:x} went back from {before:?} to {:?}",
+                "the last committed entry of node {name} went back from {before:?} to {:?}",
                 node.committed
             ));
         }
@@ -191,7 +192,7 @@ impl RaftCheck {
             if let Some(other) = self.terms.insert(index, term)
                 && other != term
             {
-                return Err(format!("entry {index} is committed with term {other} and, on node {name:x}, with {term}"));
+                return Err(format!("entry {index} is committed with term {other} and, on node {name}, with {term}"));
             }
             let end = self.term_ends.entry(term).or_default();
             *end = index.max(*end);
@@ -208,7 +209,7 @@ impl RaftCheck {
             let known = self.memberships.entry(since).or_insert_with(|| (node.voters.clone(), node.learners.clone()));
             if (&known.0, &known.1) != now {
                 return Err(format!(
-                    "since {since} node {name:x} has the voters and learners {now:?}, others have {known:?}"
+                    "since {since} node {name} has the voters and learners {now:?}, others have {known:?}"
                 ));
             }
         }
@@ -218,7 +219,7 @@ impl RaftCheck {
             && node.voters_since < Some(*since)
         {
             return Err(format!(
-                "node {name:x} has applied {:?}, and its voters are still {:?} by {:?}, not {voters:?} by {since}",
+                "node {name} has applied {:?}, and its voters are still {:?} by {:?}, not {voters:?} by {since}",
                 node.members_at, node.voters, node.voters_since
             ));
         }
@@ -237,7 +238,7 @@ impl RaftCheck {
             let committed = EntryId { term: *committed, index: *index };
             if node.last < Some(committed) {
                 let what = format!(
-                    "node {:x} leads term {term} with a log up to {:?}, although {committed} was committed before",
+                    "node {} leads term {term} with a log up to {:?}, although {committed} was committed before",
                     node.node_id, node.last
                 );
                 return Err(what);
@@ -261,13 +262,13 @@ impl RaftCheck {
 
         for voters in &node.voters {
             let has_it =
-                |voter: &&u64| self.nodes.get(*voter).is_some_and(|report| report.durable_end > committed.index);
+                |voter: &&NodeId| self.nodes.get(*voter).is_some_and(|report| report.durable_end > committed.index);
             let count = voters.iter().filter(has_it).count();
             if count * 2 <= voters.len() {
                 let ends: Vec<_> =
                     voters.iter().map(|voter| self.nodes.get(voter).map(|report| report.durable_end)).collect();
                 let what = format!(
-                    "{committed} is committed on node {:x}; of the {} voters {count} have it on their disks, which end at {ends:?}",
+                    "{committed} is committed on node {}; of the {} voters {count} have it on their disks, which end at {ends:?}",
                     node.node_id,
                     voters.len(),
                 );
@@ -289,8 +290,8 @@ pub(super) mod tests {
     /// One of three voters, with a durable log up to `last`, of which all up to `committed` is committed and applied.
     pub fn node(node_id: u64, last: (u64, u64), committed: (u64, u64)) -> Observation {
         Observation {
-            node_id,
-            vote: Some(ObservedVote { term: last.0, granted: false, node_id: 1 }),
+            node_id: NodeId(node_id),
+            vote: Some(ObservedVote { term: last.0, granted: false, node_id: NodeId(1) }),
             term: 0,
             leads: None,
             last: id(last.0, last.1),
@@ -303,7 +304,7 @@ pub(super) mod tests {
             memory_cuts: 0,
             committed: id(committed.0, committed.1),
             applied: id(committed.0, committed.1),
-            voters: vec![vec![1, 2, 3]],
+            voters: vec![[1, 2, 3].map(NodeId).to_vec()],
             voters_since: id(1, 1),
             is_transferring: false,
             learners: vec![],
@@ -327,7 +328,7 @@ pub(super) mod tests {
         let first = [leads(node(1, (1, 5), (1, 4)), 1), node(2, (1, 5), (1, 3)), node(3, (1, 4), (1, 3))];
         let then = [node(1, (1, 5), (1, 4)), leads(node(2, (2, 6), (1, 5)), 2), node(3, (2, 6), (1, 4))];
         let mut first_leads = first.clone();
-        first_leads[0].vote = Some(ObservedVote { term: 1, granted: true, node_id: 1 });
+        first_leads[0].vote = Some(ObservedVote { term: 1, granted: true, node_id: NodeId(1) });
         let mut then = then;
         then[0].vote = first_leads[0].vote;
         assert_eq!(sees(&[&first_leads, &then]), Ok(()));
@@ -344,8 +345,8 @@ pub(super) mod tests {
             vote: Some(ObservedVote { term: 2, granted: true, node_id: leader }),
             ..node(node_id, (1, 5), (1, 4))
         };
-        assert!(sees(&[&[said(2, 1), said(3, 1)]]).is_ok());
-        assert!(sees(&[&[said(2, 1), said(3, 4)]]).is_err());
+        assert!(sees(&[&[said(2, NodeId(1)), said(3, NodeId(1))]]).is_ok());
+        assert!(sees(&[&[said(2, NodeId(1)), said(3, NodeId(4))]]).is_err());
     }
 
     #[test]
@@ -354,11 +355,15 @@ pub(super) mod tests {
             vote: Some(ObservedVote { term, granted, node_id }),
             ..node(2, (1, 5), (1, 4))
         };
-        assert!(sees(&[&[voted(2, 1, false)], &[voted(2, 3, true)], &[voted(3, 1, false)]]).is_ok());
-        assert!(sees(&[&[voted(2, 1, false)], &[voted(1, 1, true)]]).is_err());
-        assert!(sees(&[&[voted(2, 1, false)], &[voted(2, 3, false)]]).is_err());
-        assert!(sees(&[&[voted(2, 1, true)], &[voted(2, 1, false)]]).is_err());
-        assert!(sees(&[&[voted(2, 1, true)], &[Observation { vote: None, ..voted(2, 1, true) }]]).is_err());
+        assert!(
+            sees(&[&[voted(2, NodeId(1), false)], &[voted(2, NodeId(3), true)], &[voted(3, NodeId(1), false)]]).is_ok()
+        );
+        assert!(sees(&[&[voted(2, NodeId(1), false)], &[voted(1, NodeId(1), true)]]).is_err());
+        assert!(sees(&[&[voted(2, NodeId(1), false)], &[voted(2, NodeId(3), false)]]).is_err());
+        assert!(sees(&[&[voted(2, NodeId(1), true)], &[voted(2, NodeId(1), false)]]).is_err());
+        assert!(
+            sees(&[&[voted(2, NodeId(1), true)], &[Observation { vote: None, ..voted(2, NodeId(1), true) }]]).is_err()
+        );
     }
 
     #[test]
@@ -389,7 +394,7 @@ pub(super) mod tests {
         assert!(sees(&[std::slice::from_ref(&later), std::slice::from_ref(&earlier)]).is_err());
         let mut raft = RaftCheck::default();
         raft.observe(&[later]).unwrap();
-        raft.note_process_end(1);
+        raft.note_process_end(NodeId(1));
         assert_eq!(raft.observe(&[earlier]), Ok(()));
     }
 
@@ -410,7 +415,7 @@ pub(super) mod tests {
         let now = |tail_lost| {
             let mut raft = RaftCheck::default();
             raft.observe(&before()).unwrap();
-            raft.note_process_end(2);
+            raft.note_process_end(NodeId(2));
             raft.observe(&[lost(tail_lost), node(3, (1, 4), (1, 4)), leader()])
         };
         assert_eq!(now(true), Ok(()));
@@ -419,7 +424,7 @@ pub(super) mod tests {
 
     #[test]
     fn canary_committed_by_the_new_voters_alone() {
-        let change = vec![vec![1, 2, 3], vec![1, 4, 5]];
+        let change = vec![[1, 2, 3].map(NodeId).to_vec(), [1, 4, 5].map(NodeId).to_vec()];
         let leader = || Observation { voters: change.clone(), ..leads(node(1, (1, 5), (1, 5)), 1) };
         let voters = || change.clone();
         let behind = |node_id, end| Observation { durable_end: end, voters: voters(), ..node(node_id, (1, 5), (1, 4)) };
@@ -432,7 +437,7 @@ pub(super) mod tests {
     #[test]
     fn canaries_a_membership_that_is_stale_or_another_one() {
         let changed = |node_id, voters: &[u64]| Observation {
-            voters: vec![voters.to_vec()],
+            voters: vec![voters.iter().copied().map(NodeId).collect()],
             voters_since: id(1, 3),
             ..node(node_id, (1, 5), (1, 4))
         };
@@ -447,7 +452,7 @@ pub(super) mod tests {
         let mut raft = RaftCheck::default();
         raft.observe(&[leads(node(1, (1, 5), (1, 4)), 1), node(2, (1, 9), (1, 4))]).unwrap();
         raft.observe(&[leads(node(3, (1, 5), (1, 4)), 2), Observation { cuts: 1, ..node(2, (1, 5), (1, 4)) }]).unwrap();
-        assert_eq!(raft.take_rare_states(), [("leader_change", 3), ("truncation", 2)]);
+        assert_eq!(raft.take_rare_states(), [("leader_change", NodeId(3)), ("truncation", NodeId(2))]);
         assert!(raft.take_rare_states().is_empty());
     }
 }

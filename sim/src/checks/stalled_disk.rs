@@ -88,11 +88,12 @@ fn has_lasted_long_enough(since: Option<u64>, now_ns: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seedlog_runtime::ids::NodeId;
     use seedlog_state::entry::EntryId;
 
     fn node(node_id: u64, leads: Option<u64>, unsynced_bytes: usize) -> Observation {
         Observation {
-            node_id,
+            node_id: NodeId(node_id),
             vote: None,
             term: 0,
             leads,
@@ -107,7 +108,7 @@ mod tests {
             memory_cuts: 0,
             committed: None,
             applied: None,
-            voters: vec![vec![1, 2, 3]],
+            voters: vec![[1, 2, 3].map(NodeId).to_vec()],
             voters_since: None,
             learners: vec![],
             members_at: None,

@@ -5,12 +5,13 @@
 //! A node considers an entry durable only if it has synced the entry, even after a truncation of its log.
 
 use seedlog_raft::{Observation, TraceEvent, TraceEventKind};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct JournalCheck {
-    nodes: BTreeMap<u64, ProcessDurability>,
+    nodes: BTreeMap<NodeId, ProcessDurability>,
 }
 
 /// What a process knows to be durable.
@@ -19,14 +20,14 @@ struct ProcessDurability {
     /// The number of the next step in the journal.
     next: u64,
     /// By node: the last entry that it has made durable.
-    durable: BTreeMap<u64, EntryId>,
+    durable: BTreeMap<NodeId, EntryId>,
     /// The journal forgot steps before this check saw them.
     has_gap: bool,
 }
 
 impl JournalCheck {
     /// The number of the first step that this check has not seen.
-    pub fn next_step(&self, node_id: u64) -> u64 {
+    pub fn next_step(&self, node_id: NodeId) -> u64 {
         self.nodes.get(&node_id).map_or(0, |process| process.next)
     }
 
@@ -55,7 +56,7 @@ impl JournalCheck {
     }
 
     /// The process ended, and its journal with it.
-    pub fn note_process_end(&mut self, node_id: u64) {
+    pub fn note_process_end(&mut self, node_id: NodeId) {
         self.nodes.remove(&node_id);
     }
 }
@@ -69,7 +70,7 @@ impl ProcessDurability {
         let is_beyond_sync = !self.has_gap && durable.is_some_and(|id| !is_synced(id));
         if is_beyond_log || is_beyond_sync {
             return Err(format!(
-                "node {node_id:x} considers {durable_end} entries durable; it has {last:?}, and has synced {synced:?}"
+                "node {node_id} considers {durable_end} entries durable; it has {last:?}, and has synced {synced:?}"
             ));
         }
         Ok(())
@@ -86,7 +87,7 @@ impl ProcessDurability {
             let count = voters.iter().filter(|voter| self.durable.get(voter) >= Some(&last)).count();
             if count * 2 <= voters.len() {
                 return Err(format!(
-                    "node {:x} has applied {last} as leader when it knew that {count} of {} voters had it: {:?}",
+                    "node {} has applied {last} as leader when it knew that {count} of {} voters had it: {:?}",
                     node.node_id,
                     voters.len(),
                     self.durable
@@ -106,13 +107,13 @@ mod tests {
     const APPLY: TraceEventKind = TraceEventKind::Apply;
 
     fn answer(peer: u64) -> TraceEventKind {
-        TraceEventKind::Replicate { peer }
+        TraceEventKind::Replicate { peer: NodeId(peer) }
     }
 
     /// Node 1 leads term 2, with three voters since entry 1-1.
     fn leader() -> Observation {
         Observation {
-            node_id: 1,
+            node_id: NodeId(1),
             vote: None,
             term: 0,
             leads: Some(2),
@@ -127,9 +128,9 @@ mod tests {
             memory_cuts: 0,
             committed: None,
             applied: None,
-            voters: vec![vec![1, 2, 3]],
+            voters: vec![[1, 2, 3].map(NodeId).to_vec()],
             voters_since: Some(EntryId { term: 1, index: 1 }),
-            learners: vec![4],
+            learners: vec![NodeId(4)],
             members_at: None,
             matched: BTreeMap::new(),
         }
@@ -158,7 +159,8 @@ mod tests {
         assert!(sees(&leader(), &[(SYNC, 7), (APPLY, 7), (answer(2), 7)]).is_err());
         assert!(sees(&leader(), &[(SYNC, 7), (answer(2), 6), (APPLY, 7)]).is_err());
         assert!(sees(&leader(), &[(SYNC, 7), (answer(4), 7), (APPLY, 7)]).is_err());
-        let both = Observation { voters: vec![vec![1, 2, 3], vec![1, 4, 5]], ..leader() };
+        let both =
+            Observation { voters: vec![[1, 2, 3].map(NodeId).to_vec(), [1, 4, 5].map(NodeId).to_vec()], ..leader() };
         assert!(sees(&both, &[(SYNC, 7), (answer(2), 7), (APPLY, 7)]).is_err());
     }
 

@@ -126,7 +126,7 @@ impl Inspector {
         }
         let leader = self.world.leader().map(|(number, _)| number);
         let find = |number| {
-            let id = format!("{:016x}", self.world.id_of(number).unwrap_or(0));
+            let id = self.world.id_of(number).unwrap_or_default().to_string();
             servers.iter().find(|server| server.id == id).cloned().unwrap_or_default()
         };
         for number in 1..=plan.nodes {

@@ -46,7 +46,7 @@ async fn remove_lost_members(caller: &mut Caller, world: &World) {
     for member in leader.node().monitor().status().members {
         let is_lost = world.lock().node_of(member.node_id).is_none();
         if is_lost {
-            let removed = caller.client().remove_server(&format!("{:016x}", member.node_id)).await;
+            let removed = caller.client().remove_server(&member.node_id.to_string()).await;
             world.event(format!("client {ADMIN} is told of the removal: {removed:?}"));
         }
     }

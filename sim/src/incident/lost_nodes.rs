@@ -8,6 +8,7 @@ use madsim::time::{sleep, timeout};
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::ids::NodeId;
 use std::time::Duration;
 
 pub const GRACE: Duration = Duration::from_secs(8);
@@ -59,16 +60,16 @@ async fn kill_and_expect_removal(context: &IncidentContext, node: &Node) -> Scri
     expect_eq("a dead node is removed after its grace period", wait_until(|| is_removed(context, node_id)).await, true)
 }
 
-fn id_of(context: &IncidentContext, node: &Node) -> ScriptResult<u64> {
+fn id_of(context: &IncidentContext, node: &Node) -> ScriptResult<NodeId> {
     Ok(context.world.id_of(node.number).ok_or("a node has not started")?)
 }
 
 /// `None` without a leader.
-fn is_member(context: &IncidentContext, node_id: u64) -> Option<bool> {
+fn is_member(context: &IncidentContext, node_id: NodeId) -> Option<bool> {
     let members = context.leader().ok()?.node().monitor().status().members;
     Some(members.iter().any(|member| member.node_id == node_id))
 }
 
-fn is_removed(context: &IncidentContext, node_id: u64) -> bool {
+fn is_removed(context: &IncidentContext, node_id: NodeId) -> bool {
     is_member(context, node_id) == Some(false)
 }

@@ -14,6 +14,7 @@ use crate::workload::Clients;
 use crate::world::{World, WorldState, now_ns};
 use madsim::net::NetSim;
 use seedlog_runtime::clock;
+use seedlog_runtime::ids::NodeId;
 use std::path::Path;
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ pub(super) async fn inspect_node(plan: &Plan, world: &World, clients: &Clients, 
 /// Checks gossip while no fault is left and single messages are lost.
 pub(super) async fn check_gossip(world: &World) {
     const POLL_EVERY: Duration = Duration::from_millis(50);
-    let number = |node_id: u64| {
+    let number = |node_id: NodeId| {
         let agents = world.agents();
         let found = agents.iter().find(|(_, agent)| agent.identity().node_id == node_id).map(|(number, _)| *number);
         found.unwrap_or_default()

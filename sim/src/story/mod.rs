@@ -10,6 +10,7 @@ use crate::event::{EventKind, Subject, classify};
 use crate::history::Violation;
 use crate::trace::{Event, Trace};
 use fold::{FoldedLine, fold};
+use seedlog_runtime::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,7 @@ pub struct Section {
 }
 
 /// Builds the sections of a report that explain the violation. `node_of` maps a node id to the number of its machine.
-pub fn explain(trace: &Trace, violation: &Violation, node_of: impl Fn(u64) -> Option<u32>) -> Vec<Section> {
+pub fn explain(trace: &Trace, violation: &Violation, node_of: impl Fn(NodeId) -> Option<u32>) -> Vec<Section> {
     let events = trace.events();
     let events = &events[..events.partition_point(|event| violation.at_ns.is_none_or(|at_ns| event.at_ns <= at_ns))];
     let render = |lines: Vec<FoldedLine<'_>>| lines.iter().map(|line| line.render(trace.name())).collect::<Vec<_>>();
@@ -112,9 +113,9 @@ fn last_events<'a>(events: &'a [Event], named: &BTreeSet<Subject>, is_only_secti
 }
 
 /// The clients that a text names, and the nodes that it names by number or by id.
-fn named_subjects(text: &str, node_of: impl Fn(u64) -> Option<u32>) -> BTreeSet<Subject> {
+fn named_subjects(text: &str, node_of: impl Fn(NodeId) -> Option<u32>) -> BTreeSet<Subject> {
     let words: Vec<&str> = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
-    let by_id = words.iter().filter_map(|word| node_of(u64::from_str_radix(word, 16).ok()?));
+    let by_id = words.iter().filter_map(|word| node_of(word.parse().ok()?));
     let by_number = words.windows(2).filter_map(|pair| match pair[0] {
         "client" | "consumer" | "producer" => pair[1].parse().ok().map(Subject::Client),
         "node" => pair[1].parse().ok().map(Subject::Node),
@@ -135,7 +136,7 @@ mod tests {
         }
         trace.event(2, "node 2 restarts".to_owned());
         let violation = Violation { check: "any", what: what.to_owned(), at_ns: Some(1) };
-        let sections = explain(&trace, &violation, |id| (id == 0xabc).then_some(2));
+        let sections = explain(&trace, &violation, |id| (id == NodeId(0xabc)).then_some(2));
         sections[0].lines.iter().map(|line| line[15..].to_owned()).collect()
     }
 

@@ -5,6 +5,7 @@ use super::{Action, Supervisor};
 use crate::spawn::SpawnBoxed as _;
 use crate::world::now_ns;
 use madsim::runtime::Handle;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 
 /// A leaving node transfers leadership, asks for its removal, waits for the response, and stops.
@@ -18,7 +19,7 @@ const LEARN_OF_REMOVAL_MAX_MS: u64 = 8_000;
 /// A node that was asked to leave.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Departure {
-    node_id: u64,
+    node_id: NodeId,
     /// The entry that made the node a voter.
     since: EntryId,
     /// When the removal became certain.

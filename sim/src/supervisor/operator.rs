@@ -5,6 +5,7 @@ use crate::spawn::SpawnBoxed as _;
 use crate::world::now_ns;
 use madsim::runtime::Handle;
 use seedlog_raft::{ChangeError, Peer};
+use seedlog_runtime::ids::NodeId;
 
 /// How often the operator repeats the request until it succeeds.
 const ASK_EVERY_MS: u64 = 150;
@@ -12,7 +13,7 @@ const ASK_EVERY_MS: u64 = 150;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ReplaceFault {
     node_index: usize,
-    old: u64,
+    old: NodeId,
     until_ns: u64,
 }
 

@@ -4,6 +4,7 @@
 use super::{SupervisedNode, Supervisor};
 use crate::world::now_ns;
 use madsim::task::NodeId;
+use seedlog_runtime::ids;
 use std::sync::Arc;
 
 impl Supervisor {
@@ -33,11 +34,12 @@ impl Supervisor {
         let observation = agent.node().monitor().observe();
         let serves = if self.world.is_ready(number) { "serves" } else { "does not serve" };
         let stopping = if node.stopping.is_some() { ", stops" } else { "" };
-        let short = |ids: &[u64]| ids.iter().map(|id| format!("{:04x}", id >> 48)).collect::<Vec<_>>().join(" ");
+        let short =
+            |ids: &[ids::NodeId]| ids.iter().map(|id| format!("{:04x}", id.0 >> 48)).collect::<Vec<_>>().join(" ");
         let voters: Vec<String> = observation.voters.iter().map(|voters| short(voters)).collect();
         format!(
             "node {number} ({:04x}) {serves}{stopping}, voters {} by {:?}, learners {}, log {:?} to {:?}, durable to {}, committed {:?}, applied {:?}, vote {:?}",
-            node_id >> 48,
+            node_id.0 >> 48,
             voters.join(" and "),
             observation.voters_since,
             short(&observation.learners),
@@ -46,7 +48,7 @@ impl Supervisor {
             observation.durable_end,
             observation.committed,
             observation.applied,
-            observation.vote.map(|vote| (vote.term, vote.granted, format!("{:04x}", vote.node_id >> 48))),
+            observation.vote.map(|vote| (vote.term, vote.granted, format!("{:04x}", vote.node_id.0 >> 48))),
         )
     }
 

@@ -3,6 +3,7 @@
 
 use super::World;
 use seedlog_raft::Observation;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ impl World {
     /// The entry since which exactly the current machines are the voters. `None` if that is not certain, or if a node
     /// knows a later change that might still be committed.
     pub fn full_membership_since(&self) -> Option<EntryId> {
-        let ids: BTreeSet<u64> = self.lock().ids.values().copied().collect();
+        let ids: BTreeSet<NodeId> = self.lock().ids.values().copied().collect();
         let all = self.lock().nodes as usize;
         let is_whole = |node: &Observation| {
             ids.len() == all && node.voters.len() == 1 && node.voters[0].iter().copied().collect::<BTreeSet<_>>() == ids
@@ -22,7 +23,7 @@ impl World {
     }
 
     /// Whether this node, which was a voter at `since`, has certainly been removed. A removed node id never comes back.
-    pub fn is_removed(&self, node_id: u64, since: EntryId) -> bool {
+    pub fn is_removed(&self, node_id: NodeId, since: EntryId) -> bool {
         self.nodes_with_committed_membership().filter(|node| node.voters_since > Some(since)).any(|node| {
             node.voters.len() == 1 && !node.voters[0].contains(&node_id) && !node.learners.contains(&node_id)
         })

@@ -43,6 +43,7 @@ use restarts::ConfirmedStates;
 use seedlog_agent::Agent;
 use seedlog_raft::NotReadyReason;
 use seedlog_runtime::disk::SimDisk;
+use seedlog_runtime::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -73,7 +74,7 @@ pub struct WorldState {
     /// version.
     pub to_next_version: bool,
     /// By machine: the node id of its disk, known from its first start.
-    ids: BTreeMap<u32, u64>,
+    ids: BTreeMap<u32, NodeId>,
     /// The machines whose wall clocks were wrong at some time.
     wrong_clocks: BTreeSet<u32>,
     /// The most that an append time has been ahead of the true time.

@@ -4,6 +4,7 @@
 use super::{World, WorldState, now_ns};
 use futures_util::FutureExt as _;
 use seedlog_agent::Agent;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::FeatureLevel;
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ impl WorldState {
     }
 
     /// The machine that has this node id now.
-    pub fn node_of(&self, node_id: u64) -> Option<u32> {
+    pub fn node_of(&self, node_id: NodeId) -> Option<u32> {
         self.ids.iter().find(|(_, id)| **id == node_id).map(|(number, _)| *number)
     }
 }
@@ -75,7 +76,7 @@ impl World {
     }
 
     /// The node id of the machine's disk, also while the machine is down.
-    pub fn id_of(&self, number: u32) -> Option<u64> {
+    pub fn id_of(&self, number: u32) -> Option<NodeId> {
         self.lock().ids.get(&number).copied()
     }
 

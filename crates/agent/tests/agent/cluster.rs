@@ -105,7 +105,7 @@ async fn a_follower_stops_if_its_leader_has_the_same_entry_ids_from_another_run(
 
     let cluster_id = agent.identity().cluster_id.0.to_le_bytes().to_vec().into();
     let heartbeat = raft_v1::AppendRequest {
-        route: Some(raft_v1::Route { cluster_id, to: status.node_id, from: 7, group: 0 }),
+        route: Some(raft_v1::Route { cluster_id, to: status.node_id.0, from: 7, group: 0 }),
         leader: Some(raft_v1::Ballot { term: status.term + 1, node_id: 7, committed: true }),
         bookmark: Some(raft_v1::Bookmark { run_id: !own.run_id, term: own.term, index: own.index }),
         ..raft_v1::AppendRequest::default()
@@ -152,7 +152,7 @@ async fn answers_of_a_follower_name_the_leader_and_those_of_the_leader_do_not() 
     let first = start(config("node-0", &[])).await;
     let second = start(config("node-1", &[&first])).await;
     until("two voters", || voters(&second) == 2).await;
-    let wanted = format!("{:016x}@{}", first.identity().node_id, first.rpc_addr());
+    let wanted = format!("{}@{}", first.identity().node_id, first.rpc_addr());
 
     let produced = client!(second).produce(one("foo")).await.unwrap();
     assert_eq!(leader_named(produced.metadata()), Some(wanted.as_str()));

@@ -268,7 +268,7 @@ async fn the_servers_are_this_one_which_leads() {
     client.produce(batch(["a", "b"].map(String::from))).await.unwrap();
     let servers = client.get_servers(GetServersRequest {}).await.unwrap().into_inner().servers;
     let [server] = &servers[..] else { panic!("one node, not {servers:?}") };
-    assert_eq!(server.id, format!("{:016x}", agent.identity().node_id));
+    assert_eq!(server.id, agent.identity().node_id.to_string());
     assert_eq!(server.cluster_id, agent.identity().cluster_id.to_string());
     assert_eq!(server.rpc_addr, agent.rpc_addr().to_string());
     assert!(server.is_leader && server.role() == Role::Leader && server.term > 0, "{server:?}");

@@ -5,7 +5,7 @@ use seedlog_broker::Partition;
 use seedlog_log::{DataDir, Identity};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk, SimDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ async fn a_port_in_use_is_named_and_the_directory_is_left_free() {
 async fn a_first_start_that_was_interrupted_is_completed() {
     for expect in [vec![], vec!["seedlog".to_owned()]] {
         let disk = Arc::new(SimDisk::new(1));
-        let chosen = Identity { cluster_id: ClusterId::NONE, node_id: 7 };
+        let chosen = Identity { cluster_id: ClusterId::NONE, node_id: NodeId(7) };
         let on: Arc<dyn Disk> = disk.clone();
         DataDir::open(&on, Path::new("/data"), || chosen).unwrap().set_cluster(ClusterId(9), false).unwrap();
         let gossip_addr = Some(([127, 0, 0, 1], 0).into());

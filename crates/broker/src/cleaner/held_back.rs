@@ -1,5 +1,6 @@
 //! [`HeldBackSpace`]: tells operators why relocation and compaction cannot free disk space.
 
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::State;
 use seedlog_state::topics::PartitionId;
 use std::cmp::Reverse;
@@ -29,7 +30,7 @@ pub enum CleanerObstacle {
     /// The log has as many extents as [`seedlog_state::limits::StateLimits`] allow.
     Extents,
     /// Relocation and compaction wait for this member, which is catching up.
-    Member { node_id: u64 },
+    Member { node_id: NodeId },
     /// Relocation runs, but the log has been larger than `bound_bytes`, its documented bound, for a while.
     TooSlow { log_bytes: u64, bound_bytes: u64 },
 }

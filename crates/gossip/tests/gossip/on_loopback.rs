@@ -1,7 +1,7 @@
 //! Gossip over real sockets on the loopback interface, ten times as fast as in production.
 
 use seedlog_gossip::{Config, Gossip, KEY_BYTES, Keys, Member, Members, StartError, State};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, watch};
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ async fn bind() -> Socket {
 
 fn config(node_id: u64, gossip_addr: SocketAddr, join: &[String]) -> Config {
     let me = Member {
-        node_id,
+        node_id: NodeId(node_id),
         name: format!("node-{node_id}"),
         rpc_addr: format!("127.0.0.1:{}", 9000 + node_id),
         gossip_addr,
@@ -49,11 +49,11 @@ async fn until(gossip: &Gossip, what: &str, want: impl Fn(&Members) -> bool) {
 }
 
 fn alive(members: &Members) -> Vec<u64> {
-    members.alive().iter().map(|member| member.node_id).collect()
+    members.alive().iter().map(|member| member.node_id.0).collect()
 }
 
 fn state(members: &Members, node_id: u64) -> Option<State> {
-    members.get(node_id).map(|known| known.state)
+    members.get(NodeId(node_id)).map(|known| known.state)
 }
 
 /// Nodes 1, 2 and 3, which see each other. Nodes 2 and 3 have the addresses of node 1 and of themselves to join.
@@ -80,9 +80,9 @@ async fn three_nodes_find_each_other_and_know_which_node_answered_at_which_addre
     let (nodes, addrs) = three().await;
     until(&nodes[1], "both answered", |members| members.join.values().all(|contact| contact.has_responded())).await;
     let members = nodes[1].members().borrow().clone();
-    assert_eq!(members.join[&addrs[1].to_string()].responders[&addrs[1]], Some(2), "its own address");
-    assert_eq!(members.join[&format!("localhost:{}", addrs[0].port())].responders[&addrs[0]], Some(1));
-    let one = &members.get(1).unwrap().member;
+    assert_eq!(members.join[&addrs[1].to_string()].responders[&addrs[1]], Some(NodeId(2)), "its own address");
+    assert_eq!(members.join[&format!("localhost:{}", addrs[0].port())].responders[&addrs[0]], Some(NodeId(1)));
+    let one = &members.get(NodeId(1)).unwrap().member;
     assert_eq!((one.name.as_str(), one.rpc_addr.as_str(), one.gossip_addr), ("node-1", "127.0.0.1:9001", addrs[0]));
 }
 
@@ -124,7 +124,7 @@ async fn a_node_that_moves_is_known_at_its_new_address() {
     assert_ne!(addr, addrs[2]);
     for node in [&nodes[0], &nodes[1]] {
         until(node, "3 moved", |members| {
-            members.get(3).is_some_and(|known| known.is_alive() && known.member.gossip_addr == addr)
+            members.get(NodeId(3)).is_some_and(|known| known.is_alive() && known.member.gossip_addr == addr)
         })
         .await;
     }
@@ -155,7 +155,7 @@ async fn a_change_reaches_all_nodes_and_no_node_is_declared_dead() {
     nodes[0].set_cluster_level(9);
     for node in &nodes[1..] {
         until(node, "the change", |members| {
-            let one = &members.get(1).unwrap().member;
+            let one = &members.get(NodeId(1)).unwrap().member;
             (one.cluster_id, one.cluster_level) == (ClusterId(77), 9)
         })
         .await;
@@ -179,7 +179,7 @@ async fn a_node_is_joined_through_an_address_that_it_does_not_advertise() {
     for node in [&one, &two] {
         until(node, "both", |members| alive(members) == [1, 2]).await;
     }
-    assert_eq!(two.members().borrow().get(1).unwrap().member.gossip_addr, advertised);
+    assert_eq!(two.members().borrow().get(NodeId(1)).unwrap().member.gossip_addr, advertised);
 }
 
 #[tokio::test]

@@ -10,14 +10,14 @@ use crate::verify::verify;
 use crate::{Identity, RecoverySummary, StoredValue};
 use bytes::Bytes;
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{Append, Entry, EntryId, EntryKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub const SALT: u64 = 7;
-pub const OWNER: Identity = Identity { cluster_id: ClusterId(3), node_id: 4 };
+pub const OWNER: Identity = Identity { cluster_id: ClusterId(3), node_id: NodeId(4) };
 
 /// Maximum number of records to read. A damaged log can claim to have any number.
 const RECORDS_MAX: usize = 2000;

@@ -244,6 +244,7 @@ impl Frame {
 mod tests {
     use super::*;
     use seedlog_runtime::ids::ClusterId;
+    use seedlog_runtime::ids::NodeId;
 
     fn frame_at(position: u64, salt: u64) -> Vec<u8> {
         let payload = b"payload!x";
@@ -292,7 +293,7 @@ mod tests {
         assert_eq!(BatchHeader::decode(&none.encode(4, 40), 4, 40), Some(none));
         let forged = BatchHeader { number: u64::MAX, ..batch };
         assert_eq!(BatchHeader::decode(&forged.encode(4, 40), 4, 40), None);
-        let owner = Identity { cluster_id: ClusterId(u128::MAX - 7), node_id: 8 };
+        let owner = Identity { cluster_id: ClusterId(u128::MAX - 7), node_id: NodeId(8) };
         let store = StoreHeader { first_index: 5, salt: 6, owner };
         assert_eq!(StoreHeader::decode(&store.encode()), Some(store));
     }

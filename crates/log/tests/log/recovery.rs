@@ -5,7 +5,7 @@ use seedlog_log::{
     Config, DataDir, Identity, OpenError, OpenedLog, PurgedFiles, ReadError, atomic_file, verify, verify_data_dir,
 };
 use seedlog_runtime::disk::{Disk, OpenMode, SimDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::{Command, FeatureLevel};
 use std::path::Path;
@@ -558,7 +558,7 @@ fn the_index_of_a_full_disk_is_an_error_and_no_bus_error_later() {
 fn a_data_directory_knows_that_it_had_a_log() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
     let root = Path::new("/data");
-    let fresh = || Identity { cluster_id: ClusterId(7), node_id: 9 };
+    let fresh = || Identity { cluster_id: ClusterId(7), node_id: NodeId(9) };
     let mut data_dir = DataDir::open(&disk, root, fresh).unwrap();
     assert!(!data_dir.has_log());
     data_dir.note_log().unwrap();

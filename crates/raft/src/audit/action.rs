@@ -3,6 +3,7 @@
 use super::Requester;
 use crate::node::Node;
 use seedlog_api::raft_v1::change_request::Change;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::cleaner::ErasureChange;
 use seedlog_state::groups::{Committer, GroupChange, GroupOffset};
 use seedlog_state::settings::{ConfigChange, ConfigKey, TopicChange};
@@ -115,11 +116,11 @@ impl DestructiveAction {
 
     pub fn of_change(change: &Change, node: &Node) -> DestructiveAction {
         match change {
-            Change::Remove(id) => Self::RemoveNode { node: node.name_of(*id) },
+            Change::Remove(id) => Self::RemoveNode { node: node.name_of(NodeId(*id)) },
             Change::Replace(replace) => {
-                Self::ReplaceNode { node: node.name_of(replace.old), by: node.name_of(replace.new) }
+                Self::ReplaceNode { node: node.name_of(NodeId(replace.old)), by: node.name_of(NodeId(replace.new)) }
             }
-            Change::Transfer(id) => Self::TransferLeadership { node: Some(node.name_of(*id)) },
+            Change::Transfer(id) => Self::TransferLeadership { node: Some(node.name_of(NodeId(*id))) },
             Change::TransferToFurthest(_) => Self::TransferLeadership { node: None },
             Change::RaiseLevel(_) => Self::RaiseLevel,
         }

@@ -14,6 +14,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition, RaftMetrics, RaftState};
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::{clock, select};
 use seedlog_state::FeatureLevel;
@@ -42,7 +43,7 @@ impl Membership {
     /// # Errors
     /// [`ChangeError::Refused`] if this node has no memory for a further member. A node that has the name of a member
     /// replaces it, and does not count. Other variants of [`ChangeError`] as usual.
-    pub async fn add_learner(&self, node_id: u64, peer: Peer) -> Result<(), ChangeError> {
+    pub async fn add_learner(&self, node_id: NodeId, peer: Peer) -> Result<(), ChangeError> {
         let lock = self.try_lock_changes()?;
         let members = self.node.monitor().status().members;
         let budget = Budget::current();
@@ -68,7 +69,7 @@ impl Membership {
     /// # Errors
     /// [`ChangeError::InProgress`], at once, while this node makes another change: the caller's view of the membership
     /// may be wrong after that change. Other variants of [`ChangeError`] as usual.
-    pub async fn change_voters(&self, add: BTreeSet<u64>, remove: BTreeSet<u64>) -> Result<(), ChangeError> {
+    pub async fn change_voters(&self, add: BTreeSet<NodeId>, remove: BTreeSet<NodeId>) -> Result<(), ChangeError> {
         self.change_voters_locked(&self.try_lock_changes()?, add, remove).await
     }
 
@@ -76,7 +77,7 @@ impl Membership {
     ///
     /// # Errors
     /// As [`Membership::change_voters`].
-    pub async fn remove_at_once(&self, node_id: u64) -> Result<(), ChangeError> {
+    pub async fn remove_at_once(&self, node_id: NodeId) -> Result<(), ChangeError> {
         self.remove_locked(&self.try_lock_changes()?, node_id).await
     }
 
@@ -84,17 +85,17 @@ impl Membership {
     ///
     /// # Errors
     /// [`ChangeError`].
-    pub async fn remove_member(&self, node_id: u64) -> Result<(), ChangeError> {
-        self.ask_leader(Change::Remove(node_id)).await
+    pub async fn remove_member(&self, node_id: NodeId) -> Result<(), ChangeError> {
+        self.ask_leader(Change::Remove(node_id.0)).await
     }
 
     /// Transfers the leadership to the voter `to`, or to the voter with the longest log.
     ///
     /// # Errors
     /// [`ChangeError`].
-    pub async fn transfer_leader(&self, to: Option<u64>) -> Result<(), ChangeError> {
+    pub async fn transfer_leader(&self, to: Option<NodeId>) -> Result<(), ChangeError> {
         let furthest = Change::TransferToFurthest(v1::Furthest {});
-        self.ask_leader(to.map_or(furthest, Change::Transfer)).await
+        self.ask_leader(to.map_or(furthest, |to| Change::Transfer(to.0))).await
     }
 
     /// Asks the leader for a change. Tries again as long as it is certain that no node has made the change.
@@ -127,19 +128,19 @@ impl Membership {
     pub(crate) async fn change_here(&self, change: Change) -> Result<(), ChangeError> {
         self.node.check_request_is_fresh()?;
         match change {
-            Change::Remove(node_id) => self.remove_locked(&self.lock_changes().await?, node_id).await,
-            Change::Transfer(node_id) => self.transfer_here(Some(node_id)).await,
+            Change::Remove(node_id) => self.remove_locked(&self.lock_changes().await?, NodeId(node_id)).await,
+            Change::Transfer(node_id) => self.transfer_here(Some(NodeId(node_id))).await,
             Change::TransferToFurthest(v1::Furthest {}) => self.transfer_here(None).await,
             Change::RaiseLevel(v1::RaiseLevel {}) => self.raise_level_here().await,
             Change::Replace(v1::Replace { old, new, rpc_addr, name, feature_level }) => {
                 let level = FeatureLevel(feature_level).max(FeatureLevel::FIRST);
                 let non_member = (!rpc_addr.is_empty()).then_some(Peer { name, rpc_addr, level });
-                self.replace_here(old, new, non_member).await
+                self.replace_here(NodeId(old), NodeId(new), non_member).await
             }
         }
     }
 
-    async fn remove_locked(&self, lock: &ChangeLock<'_>, node_id: u64) -> Result<(), ChangeError> {
+    async fn remove_locked(&self, lock: &ChangeLock<'_>, node_id: NodeId) -> Result<(), ChangeError> {
         let status = self.node.monitor().status();
         let Some(member) = status.members.iter().find(|member| member.node_id == node_id) else {
             return Err(ChangeError::NoMember { node_id });
@@ -160,7 +161,7 @@ impl Membership {
     pub(crate) async fn add_learner_locked(
         &self,
         lock: &ChangeLock<'_>,
-        node_id: u64,
+        node_id: NodeId,
         peer: Peer,
     ) -> Result<(), ChangeError> {
         self.check_may_join(lock, node_id, &peer).await?;
@@ -170,8 +171,8 @@ impl Membership {
     pub(crate) async fn change_voters_locked(
         &self,
         lock: &ChangeLock<'_>,
-        add: BTreeSet<u64>,
-        remove: BTreeSet<u64>,
+        add: BTreeSet<NodeId>,
+        remove: BTreeSet<NodeId>,
     ) -> Result<(), ChangeError> {
         let current = self.membership_to_change(lock).await?;
         let joint = joint_membership(current.membership(), &add, &remove)?;
@@ -239,7 +240,7 @@ impl Membership {
     pub(super) async fn change_nodes(
         &self,
         lock: &ChangeLock<'_>,
-        change: ChangeMembers<u64, Peer>,
+        change: ChangeMembers<NodeId, Peer>,
     ) -> Result<(), ChangeError> {
         self.membership_to_change(lock).await?;
         self.commit_change(self.node.raft().change_membership(change, false)).await

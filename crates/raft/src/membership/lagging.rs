@@ -6,6 +6,7 @@
 use crate::monitor::status::Role;
 use crate::node::Node;
 use seedlog_runtime::clock;
+use seedlog_runtime::ids::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 
 // The following durations are numbers of checks. Checks are `retention_check` apart, one second by default.
@@ -22,7 +23,7 @@ const HALF_LIFE_CHECKS: u32 = 30;
 /// A member that is catching up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AwaitedMember {
-    pub node_id: u64,
+    pub node_id: NodeId,
     /// The first entry that it lacks.
     pub next_index: u64,
 }
@@ -63,7 +64,7 @@ impl LagStats {
 struct LagTracker {
     /// The applied indexes at the last checks, the oldest first.
     applied: VecDeque<Option<u64>>,
-    lags: BTreeMap<u64, LagStats>,
+    lags: BTreeMap<NodeId, LagStats>,
 }
 
 impl LagTracker {

@@ -12,6 +12,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{clock, select};
 use seedlog_state::entry::{DecodedPayload, UnreadablePayload};
 use seedlog_state::{Command, FeatureLevel, Outcome};
@@ -99,7 +100,7 @@ impl Membership {
     ///
     /// # Errors
     /// As [`Membership::change_voters`].
-    pub async fn update_member(&self, node_id: u64, name: String, level: FeatureLevel) -> Result<(), ChangeError> {
+    pub async fn update_member(&self, node_id: NodeId, name: String, level: FeatureLevel) -> Result<(), ChangeError> {
         let lock = self.try_lock_changes()?;
         let known = {
             let metrics = self.node.raft().metrics();
@@ -119,11 +120,11 @@ impl Membership {
     pub(super) async fn check_may_join(
         &self,
         lock: &ChangeLock<'_>,
-        node_id: u64,
+        node_id: NodeId,
         peer: &Peer,
     ) -> Result<(), ChangeError> {
         let level = self.settled_level(lock).await?.max(FeatureLevel::PEER_MIN);
-        let joining = || format!("{} ({node_id:016x}, level {})", peer.name, peer.level);
+        let joining = || format!("{} ({node_id}, level {})", peer.name, peer.level);
         if peer.level < level {
             return Err(ChangeError::TooOld { level, nodes: joining() });
         }
@@ -138,7 +139,7 @@ impl Membership {
         // Any call shows whether the node responds.
         if let Err(status) = self.node.peers().free_record_bytes(node_id, &peer.rpc_addr).await {
             let Peer { name, rpc_addr, .. } = peer;
-            let reason = format!("{name} ({node_id:016x}) does not respond at {rpc_addr}: {}", status.message());
+            let reason = format!("{name} ({node_id}) does not respond at {rpc_addr}: {}", status.message());
             return Err(ChangeError::Refused { reason });
         }
         Ok(())

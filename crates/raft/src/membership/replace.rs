@@ -9,6 +9,7 @@ use crate::types::Peer;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::change_request::Change;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,13 +24,18 @@ impl Membership {
     ///
     /// # Errors
     /// [`ChangeError`]. After an error, `new` may be a learner.
-    pub async fn replace_member(&self, old: u64, new: u64, non_member: Option<Peer>) -> Result<(), ChangeError> {
+    pub async fn replace_member(&self, old: NodeId, new: NodeId, non_member: Option<Peer>) -> Result<(), ChangeError> {
         let Peer { name, rpc_addr, level } = non_member.unwrap_or_default();
-        let replace = v1::Replace { old, new, rpc_addr, name, feature_level: level.0 };
+        let replace = v1::Replace { old: old.0, new: new.0, rpc_addr, name, feature_level: level.0 };
         self.ask_leader(Change::Replace(replace)).await
     }
 
-    pub(crate) async fn replace_here(&self, old: u64, new: u64, non_member: Option<Peer>) -> Result<(), ChangeError> {
+    pub(crate) async fn replace_here(
+        &self,
+        old: NodeId,
+        new: NodeId,
+        non_member: Option<Peer>,
+    ) -> Result<(), ChangeError> {
         // Without the lock, the autopilot would promote the learner, or remove it if it has the name of `old`.
         let lock = self.lock_changes().await?;
         let status = self.leading_status()?;
@@ -60,7 +66,7 @@ impl Membership {
     }
 
     /// Returns when `node_id` is alive and its log has caught up.
-    async fn wait_until_caught_up(&self, node_id: u64) -> Result<(), ChangeError> {
+    async fn wait_until_caught_up(&self, node_id: NodeId) -> Result<(), ChangeError> {
         let mut metrics = self.node.raft().metrics();
         let deadline = clock::now() + CATCH_UP_TIMEOUT;
         loop {
@@ -95,7 +101,7 @@ impl Membership {
     /// # Errors
     /// If the leader hears from no majority of them. With these voters, the cluster could commit nothing, not even the
     /// change back.
-    pub(super) async fn wait_for_live_majority(&self, voters: &BTreeSet<u64>) -> Result<(), ChangeError> {
+    pub(super) async fn wait_for_live_majority(&self, voters: &BTreeSet<NodeId>) -> Result<(), ChangeError> {
         let mut metrics = self.node.raft().metrics();
         let began = clock::now();
         let deadline = began + self.node.config().heartbeat + self.node.config().peer_timeout();
@@ -126,12 +132,12 @@ impl Membership {
     }
 
     /// Whether this leader has heard from `node_id` recently.
-    pub(super) fn is_heard(&self, node_id: u64) -> bool {
+    pub(super) fn is_heard(&self, node_id: NodeId) -> bool {
         self.is_heard_within(node_id, self.node.config().peer_timeout())
     }
 
     /// Whether `node_id` has responded to a request that this leader sent at most `age_max` ago.
-    fn is_heard_within(&self, node_id: u64, age_max: Duration) -> bool {
+    fn is_heard_within(&self, node_id: NodeId, age_max: Duration) -> bool {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&node_id).copied().flatten());
@@ -139,6 +145,6 @@ impl Membership {
     }
 }
 
-pub(super) fn voters(status: &Status) -> BTreeSet<u64> {
+pub(super) fn voters(status: &Status) -> BTreeSet<NodeId> {
     status.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect()
 }

@@ -9,6 +9,7 @@ use crate::monitor::status::{Member, Status};
 use crate::peer::status_reason;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_runtime::clock;
+use seedlog_runtime::ids::NodeId;
 use std::cmp::Reverse;
 use std::error::Error as _;
 use std::sync::atomic::Ordering;
@@ -21,7 +22,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 impl Membership {
     /// Transfers this node's leadership to `to`, or to the most suitable voter, and waits for the result of the
     /// election.
-    pub(crate) async fn transfer_here(&self, to: Option<u64>) -> Result<(), ChangeError> {
+    pub(crate) async fn transfer_here(&self, to: Option<NodeId>) -> Result<(), ChangeError> {
         let status = self.node.monitor().status();
         let me = status.node_id;
         if status.leader_id != Some(me) {
@@ -55,9 +56,9 @@ impl Membership {
         match clock::timeout(TRANSFER_TIMEOUT, next_leader).await {
             Ok(Some(leader)) if leader == to => Ok(()),
             Ok(Some(leader)) => Err(ChangeError::OtherLeads { leader }),
-            Ok(None) | Err(_) => Err(ChangeError::Unknown {
-                reason: format!("node {to:016x} is not the leader after {TRANSFER_TIMEOUT:?}"),
-            }),
+            Ok(None) | Err(_) => {
+                Err(ChangeError::Unknown { reason: format!("node {to} is not the leader after {TRANSFER_TIMEOUT:?}") })
+            }
         }
     }
 
@@ -65,7 +66,7 @@ impl Membership {
     ///
     /// # Errors
     /// If `to` is not another voter, or if no such voter can lead.
-    async fn choose_successor(&self, status: &Status, to: Option<u64>) -> Result<u64, ChangeError> {
+    async fn choose_successor(&self, status: &Status, to: Option<NodeId>) -> Result<NodeId, ChangeError> {
         let is_requested = |member: &&Member| to.is_none_or(|to| to == member.node_id);
         let other_voters = status.members.iter().filter(|member| member.voter && member.node_id != status.node_id);
         let mut candidates: Vec<&Member> = other_voters.filter(is_requested).collect();

@@ -12,6 +12,7 @@ use crate::error::ChangeError;
 use crate::monitor::status::{Member, Role, Status};
 use crate::node::Node;
 use crate::storage::reserve::WritePurpose;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{blocking, clock, select};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -140,7 +141,7 @@ async fn transfer_from_damaged_log(node: &Node) {
         tracing::info!("this leader's log is damaged, and no other voter has the whole log");
         return;
     };
-    tracing::warn!(to = format!("{node_id:016x}"), "this leader's log is damaged: transferring the leadership");
+    tracing::warn!(to = %node_id, "this leader's log is damaged: transferring the leadership");
     transfer_or_warn(node, Some(node_id)).await;
 }
 
@@ -159,15 +160,15 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
         match node.peers().free_record_bytes(node_id, &rpc_addr).await {
             Ok(free) if free >= wanted_bytes => {
                 tracing::warn!(
-                    to = format!("{node_id:016x}"),
+                    to = %node_id,
                     "this leader's disk is full: transferring the leadership"
                 );
                 transfer_or_warn(node, Some(node_id)).await;
                 return;
             }
-            Ok(free) => tracing::debug!(node_id = format!("{node_id:016x}"), free, "this voter's disk is full, too"),
+            Ok(free) => tracing::debug!(%node_id, free, "this voter's disk is full, too"),
             Err(error) => {
-                tracing::debug!(node_id = format!("{node_id:016x}"), %error, "this voter did not report its free space")
+                tracing::debug!(%node_id, %error, "this voter did not report its free space")
             }
         }
     }
@@ -176,7 +177,7 @@ async fn transfer_from_full_disk(node: &Node, has_warned: &mut bool) {
     }
 }
 
-async fn transfer_or_warn(node: &Node, to: Option<u64>) {
+async fn transfer_or_warn(node: &Node, to: Option<NodeId>) {
     if let Err(error) = node.membership().transfer_here(to).await {
         tracing::warn!(%error, "the leadership transfer failed");
     }

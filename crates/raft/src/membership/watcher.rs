@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, RaftMetrics};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::select;
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -29,7 +30,7 @@ impl Membership {
 
     /// The other members that have not responded to this leader for longer than `silence_min`. Leaves out members that
     /// have never responded to it. Empty if another node leads.
-    pub fn silent_members(&self, silence_min: Duration) -> BTreeSet<u64> {
+    pub fn silent_members(&self, silence_min: Duration) -> BTreeSet<NodeId> {
         let metrics = self.node.raft().metrics();
         let metrics = metrics.borrow_watched();
         let heartbeats = metrics.heartbeat.iter().flatten().filter(|(node_id, _)| **node_id != metrics.id);

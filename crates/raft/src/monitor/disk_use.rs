@@ -7,6 +7,7 @@ use crate::node::Node;
 use crate::storage::reserve::WritePurpose;
 use seedlog_api::raft_v1::NoSpace;
 use seedlog_runtime::blocking;
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeMap;
 
 /// What the log takes on this node's disk, and what is left.
@@ -55,7 +56,7 @@ impl Monitor {
     }
 
     /// The followers that have reported a full disk to this leader, by node id.
-    pub fn full_followers(&self) -> BTreeMap<u64, NoSpace> {
+    pub fn full_followers(&self) -> BTreeMap<NodeId, NoSpace> {
         self.node.peers().contact().full_followers()
     }
 

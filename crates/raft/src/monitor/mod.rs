@@ -18,6 +18,7 @@ use crate::telemetry::write_metrics::WritePathMetrics;
 use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 use seedlog_runtime::clock;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::cleaner::Erasures;
 use seedlog_state::groups::Groups;
@@ -100,7 +101,7 @@ impl Monitor {
     }
 
     /// The id of the leader, if that is another node.
-    pub fn other_leader(&self) -> Option<u64> {
+    pub fn other_leader(&self) -> Option<NodeId> {
         self.node.server_metrics().borrow_watched().current_leader.filter(|id| *id != self.node.config().node_id)
     }
 

@@ -6,6 +6,7 @@ use crate::telemetry::trace_events::TraceEvent;
 use crate::types::entry_id;
 use openraft::ServerState;
 use seedlog_runtime::ResourceOwner;
+use seedlog_runtime::ids::NodeId;
 use seedlog_shares::BudgetUsage;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
@@ -16,13 +17,13 @@ pub struct ObservedVote {
     pub term: u64,
     /// A majority has granted the vote: `node_id` leads this term.
     pub granted: bool,
-    pub node_id: u64,
+    pub node_id: NodeId,
 }
 
 /// The state of one node at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation {
-    pub node_id: u64,
+    pub node_id: NodeId,
     pub vote: Option<ObservedVote>,
     /// The node's current term. It is newer than that of `vote` while the disk has not finished writing a vote.
     pub term: u64,
@@ -51,14 +52,14 @@ pub struct Observation {
     pub applied: Option<EntryId>,
     /// The voters in the newest membership of the log, committed or not. There are two sets while a change is half
     /// finished.
-    pub voters: Vec<Vec<u64>>,
+    pub voters: Vec<Vec<NodeId>>,
     /// The entry with this membership.
     pub voters_since: Option<EntryId>,
-    pub learners: Vec<u64>,
+    pub learners: Vec<NodeId>,
     /// The last entry that openraft had applied when it reported these members. `applied` can be newer.
     pub members_at: Option<EntryId>,
     /// The last entry that each peer has acknowledged, if this node leads.
-    pub matched: BTreeMap<u64, Option<EntryId>>,
+    pub matched: BTreeMap<NodeId, Option<EntryId>>,
 }
 
 impl Monitor {

@@ -3,6 +3,7 @@
 use crate::node::Node;
 use crate::types::TypeConfig;
 use openraft::{RaftMetrics, ServerState};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
 
@@ -18,9 +19,9 @@ pub enum Role {
 /// A node's view of the cluster at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    pub node_id: u64,
+    pub node_id: NodeId,
     pub role: Role,
-    pub leader_id: Option<u64>,
+    pub leader_id: Option<NodeId>,
     pub term: u64,
     pub last_index: Option<u64>,
     pub committed_index: Option<u64>,
@@ -37,13 +38,13 @@ pub struct Status {
     /// The target voters of a half-finished change of voters. Until it is finished, decisions need two majorities: one
     /// of the old voters and one of the new ones. The leader that began the change finishes it, or the next leader
     /// does.
-    pub joint_target_voters: Option<BTreeSet<u64>>,
+    pub joint_target_voters: Option<BTreeSet<NodeId>>,
 }
 
 /// A voter or learner in the newest membership that this node knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    pub node_id: u64,
+    pub node_id: NodeId,
     pub name: String,
     /// The latest address that this node knows.
     pub rpc_addr: String,
@@ -58,13 +59,13 @@ pub struct Member {
 }
 
 /// The id of a node for Kafka clients: the low 31 bits. The leader adds no member whose broker id is taken.
-pub fn broker_id(node_id: u64) -> i32 {
-    (node_id & i32::MAX as u64) as i32
+pub fn broker_id(node_id: NodeId) -> i32 {
+    (node_id.0 & i32::MAX as u64) as i32
 }
 
 impl Member {
     pub(crate) fn description(&self) -> String {
-        format!("{} ({:016x}, level {})", self.name, self.node_id, self.level)
+        format!("{} ({}, level {})", self.name, self.node_id, self.level)
     }
 }
 
@@ -74,8 +75,8 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
     let addresses = node.addresses();
     let stopped = node.stop_reason().is_some();
     let membership = metrics.membership_config.membership();
-    let matched = |id: &u64| metrics.replication.as_ref()?.get(id)?.as_ref().map(|matched| matched.index);
-    let is_being_promoted = |id: &u64| match &membership.get_joint_config()[..] {
+    let matched = |id: &NodeId| metrics.replication.as_ref()?.get(id)?.as_ref().map(|matched| matched.index);
+    let is_being_promoted = |id: &NodeId| match &membership.get_joint_config()[..] {
         [from, to] => !from.contains(id) && to.contains(id),
         _ => false,
     };
@@ -117,7 +118,7 @@ pub fn status(metrics: &RaftMetrics<TypeConfig>, node: &Node) -> Status {
 }
 
 /// The new voters of a committed joint membership. `None` for any other membership.
-fn joint_target_voters(metrics: &RaftMetrics<TypeConfig>) -> Option<BTreeSet<u64>> {
+fn joint_target_voters(metrics: &RaftMetrics<TypeConfig>) -> Option<BTreeSet<NodeId>> {
     let membership = &metrics.membership_config;
     let [_, to] = &membership.membership().get_joint_config()[..] else { return None };
     (*membership.log_id() <= metrics.local_committed).then(|| to.clone())

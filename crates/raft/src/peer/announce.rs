@@ -5,6 +5,7 @@ use crate::monitor::Monitor;
 use seedlog_api::raft_v1::{AnnounceRequest, QuotaUsage};
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::FeatureLevel;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -22,7 +23,7 @@ pub type UsageSink = Box<dyn Fn(Vec<QuotaUsage>) + Send + Sync>;
 #[derive(Default)]
 pub(crate) struct Announcements {
     /// The rack of each node, and when it was announced.
-    racks: Mutex<BTreeMap<u64, (String, Instant)>>,
+    racks: Mutex<BTreeMap<NodeId, (String, Instant)>>,
     usage_sink: OnceLock<UsageSink>,
 }
 
@@ -32,7 +33,7 @@ impl Announcements {
             sink(usage);
         }
         let mut racks = self.racks.lock();
-        racks.extend(route.map(|route| (route.from, (rack, clock::now()))));
+        racks.extend(route.map(|route| (NodeId(route.from), (rack, clock::now()))));
         racks.retain(|_, (rack, at)| !rack.is_empty() && at.elapsed() < RACK_LIFETIME);
     }
 }
@@ -48,7 +49,7 @@ impl Monitor {
     }
 
     /// The rack of this node, or the one that another node has announced.
-    pub fn rack_of(&self, node_id: u64) -> Option<String> {
+    pub fn rack_of(&self, node_id: NodeId) -> Option<String> {
         let config = self.node.config();
         if node_id == config.node_id {
             return config.rack.clone();

@@ -19,6 +19,7 @@ use futures_util::stream::{self, Stream, StreamExt};
 use openraft::errors::Fatal;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use seedlog_api::raft_v1 as v1;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{Mutex, buggify, clock};
 use seedlog_state::entry::EntryId;
 use std::sync::Arc;
@@ -84,8 +85,8 @@ fn admit_until_error(
 /// Decodes and checks a request, and notes what it says about the leader and the cluster.
 fn receive(node: &Node, mut encoded: v1::AppendRequest) -> Result<CheckedAppend, Status> {
     // openraft's type of request has no place for these fields.
-    let missing_voters = std::mem::take(&mut encoded.missing);
-    let stuck_members = std::mem::take(&mut encoded.stuck).into_iter().collect();
+    let missing_voters = std::mem::take(&mut encoded.missing).into_iter().map(NodeId).collect();
+    let stuck_members = std::mem::take(&mut encoded.stuck).into_iter().map(NodeId).collect();
     let leader_allows_reserve = encoded.use_reserve;
     let bookmark = encoded.bookmark.map(wire::decode_bookmark);
     let clock_ahead_ms = match encoded.clock_ms {
@@ -94,7 +95,7 @@ fn receive(node: &Node, mut encoded: v1::AppendRequest) -> Result<CheckedAppend,
         majority_clock_ms => clock::wall_ms().checked_signed_diff(majority_clock_ms),
     };
 
-    let leader_id = encoded.leader.map_or(0, |leader| leader.node_id);
+    let leader_id = NodeId(encoded.leader.map_or(0, |leader| leader.node_id));
     let request = wire::decode_append_request(encoded).map_err(|malformed| {
         let leader = node.name_of(leader_id);
         tracing::warn!(leader, "refused entries from the leader, which sends them again: {malformed}");

@@ -5,6 +5,7 @@
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,18 +18,18 @@ const PROBE_EVERY: Duration = Duration::from_millis(50);
 
 /// By node: how many calls have begun since its last response, and when the last one began.
 #[derive(Clone, Default)]
-pub struct CallLimit(Arc<Mutex<BTreeMap<u64, (usize, Instant)>>>);
+pub struct CallLimit(Arc<Mutex<BTreeMap<NodeId, (usize, Instant)>>>);
 
 impl CallLimit {
     /// Counts a new call to the node.
     ///
     /// # Errors
     /// If the limit is reached and the next probe is not due yet. The call must not be made then.
-    pub fn begin(&self, node_id: u64) -> Result<(), Status> {
+    pub fn begin(&self, node_id: NodeId) -> Result<(), Status> {
         self.begin_at(node_id, clock::now())
     }
 
-    fn begin_at(&self, node_id: u64, now: Instant) -> Result<(), Status> {
+    fn begin_at(&self, node_id: NodeId, now: Instant) -> Result<(), Status> {
         let mut nodes = self.0.lock();
         let (calls, last) = nodes.entry(node_id).or_insert((0, now));
         if *calls >= CALLS_MAX && now < *last + PROBE_EVERY {
@@ -39,7 +40,7 @@ impl CallLimit {
         Ok(())
     }
 
-    pub fn note_response(&self, node_id: u64) {
+    pub fn note_response(&self, node_id: NodeId) {
         self.0.lock().remove(&node_id);
     }
 }
@@ -54,8 +55,11 @@ mod tests {
         let start = clock::now();
         let passed = |node_id, now| (0..2 * CALLS_MAX).filter(|_| call_limit.begin_at(node_id, now).is_ok()).count();
         let later = start + PROBE_EVERY;
-        assert_eq!([passed(1, start), passed(1, later), passed(2, later)], [CALLS_MAX, 1, CALLS_MAX]);
-        call_limit.note_response(1);
-        assert_eq!([passed(1, later), passed(2, later)], [CALLS_MAX, 0]);
+        assert_eq!(
+            [passed(NodeId(1), start), passed(NodeId(1), later), passed(NodeId(2), later)],
+            [CALLS_MAX, 1, CALLS_MAX]
+        );
+        call_limit.note_response(NodeId(1));
+        assert_eq!([passed(NodeId(1), later), passed(NodeId(2), later)], [CALLS_MAX, 0]);
     }
 }

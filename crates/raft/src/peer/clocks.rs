@@ -3,6 +3,7 @@
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,12 +11,12 @@ use std::sync::Arc;
 #[derive(Clone, Default)]
 pub struct PeerClocks {
     /// By node: what its clock showed, and when this node heard it.
-    heard: Arc<Mutex<BTreeMap<u64, (u64, Instant)>>>,
+    heard: Arc<Mutex<BTreeMap<NodeId, (u64, Instant)>>>,
 }
 
 impl PeerClocks {
     /// Records a node's wall clock. A `clock_ms` of 0 comes from a version that does not report it, and is ignored.
-    pub fn note(&self, node_id: u64, clock_ms: u64) {
+    pub fn note(&self, node_id: NodeId, clock_ms: u64) {
         if clock_ms > 0 {
             self.heard.lock().insert(node_id, (clock_ms, clock::now()));
         }
@@ -23,9 +24,9 @@ impl PeerClocks {
 
     /// The time that the clocks of a majority of `voters` have reached. `own` is this node's id and the time of its
     /// clock. `None` if fewer than a majority of the clocks are known.
-    pub fn majority_time_ms(&self, own: (u64, u64), voters: &BTreeSet<u64>) -> Option<u64> {
+    pub fn majority_time_ms(&self, own: (NodeId, u64), voters: &BTreeSet<NodeId>) -> Option<u64> {
         let heard = self.heard.lock();
-        let clock_of = |voter: &u64| match heard.get(voter) {
+        let clock_of = |voter: &NodeId| match heard.get(voter) {
             _ if *voter == own.0 => Some(own.1),
             // Extrapolate from the last report, so that a voter that no longer responds still counts.
             Some((clock_ms, at)) => Some(clock_ms.saturating_add(at.elapsed().as_millis() as u64)),
@@ -48,10 +49,10 @@ mod tests {
     fn majority_time_ms(clocks: &[Option<u64>]) -> Option<i64> {
         let peers = PeerClocks::default();
         for (node_id, clock) in (1..).zip(clocks).skip(1) {
-            peers.note(node_id, clock.unwrap_or(0));
+            peers.note(NodeId(node_id), clock.unwrap_or(0));
         }
-        let voters = (1..=clocks.len() as u64).collect();
-        let majority = peers.majority_time_ms((1, clocks[0].unwrap()), &voters)? as i64 - NOW as i64;
+        let voters = (1..=clocks.len() as u64).map(NodeId).collect();
+        let majority = peers.majority_time_ms((NodeId(1), clocks[0].unwrap()), &voters)? as i64 - NOW as i64;
         // The clocks advance during the test.
         Some(if (0..10_000).contains(&majority) { 0 } else { majority })
     }

@@ -8,6 +8,7 @@ use crate::types::Vote;
 use seedlog_api::raft_v1::{AppendResponse, NoSpace};
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -21,15 +22,15 @@ struct ContactState {
     /// The silence of a node that was never heard counts from here.
     started_at: Instant,
     /// By node: the time of its last response to a call of this node.
-    responses: BTreeMap<u64, Instant>,
+    responses: BTreeMap<NodeId, Instant>,
     /// The last request of the newest leader.
     leader: Option<LastLeaderRequest>,
     /// The leader that does not respond to this node's pings, although its requests arrive.
     unreachable_leader: Option<Vote>,
     /// By follower: what its last response said.
-    reports: BTreeMap<u64, FollowerReport>,
+    reports: BTreeMap<NodeId, FollowerReport>,
     /// By follower: the bytes of entries and snapshots that it has acknowledged recently.
-    copied_bytes: BTreeMap<u64, u64>,
+    copied_bytes: BTreeMap<NodeId, u64>,
     hints: LeaderHints,
     apply_lag: ApplyLagDetector,
 }
@@ -46,9 +47,9 @@ pub struct FollowerReport {
 #[derive(Debug, Clone, Default)]
 pub struct LeaderHints {
     /// The voters that do not respond, if the others are not a majority.
-    pub missing: Vec<u64>,
+    pub missing: Vec<NodeId>,
     /// The members that take no entries: see `AppendRequest.stuck` in raft.proto.
-    pub stuck: BTreeSet<u64>,
+    pub stuck: BTreeSet<NodeId>,
     /// How far the clocks of a majority of the voters are ahead of this node's clock.
     pub majority_ahead_ms: Option<i64>,
     /// This node refuses new records because of the disks of its followers. They may store the earlier records in their
@@ -62,9 +63,9 @@ pub struct LastLeaderRequest {
     pub leader: Vote,
     pub at: Instant,
     /// The voters that do not respond to the leader, if the others are not a majority.
-    pub missing: Vec<u64>,
+    pub missing: Vec<NodeId>,
     /// As [`LeaderHints::stuck`].
-    pub stuck: BTreeSet<u64>,
+    pub stuck: BTreeSet<NodeId>,
     /// How far this node's clock is ahead of the clocks of a majority of the voters, if the leader knows them.
     pub ahead_ms: Option<i64>,
 }
@@ -89,7 +90,7 @@ impl ContactTracker {
     }
 
     /// Notes that the node has responded to a call.
-    pub fn note_response(&self, node_id: u64) {
+    pub fn note_response(&self, node_id: NodeId) {
         self.lock().responses.insert(node_id, clock::now());
     }
 
@@ -99,7 +100,7 @@ impl ContactTracker {
     }
 
     /// Notes that a follower has responded, and what it says about itself.
-    pub fn note_report(&self, node_id: u64, response: &AppendResponse) {
+    pub fn note_report(&self, node_id: NodeId, response: &AppendResponse) {
         let AppendResponse { no_space, cannot_call, disk_stalled, .. } = *response;
         let mut inner = self.lock();
         inner.reports.insert(node_id, FollowerReport { no_space, cannot_call, disk_stalled });
@@ -107,27 +108,27 @@ impl ContactTracker {
     }
 
     /// Notes that a follower has acknowledged entries, or a piece of a snapshot.
-    pub fn note_copied(&self, node_id: u64, bytes: usize) {
+    pub fn note_copied(&self, node_id: NodeId, bytes: usize) {
         *self.lock().copied_bytes.entry(node_id).or_default() += bytes as u64;
     }
 
     /// The bytes that each follower has acknowledged since the last call.
-    pub fn take_copied_bytes(&self) -> BTreeMap<u64, u64> {
+    pub fn take_copied_bytes(&self) -> BTreeMap<NodeId, u64> {
         std::mem::take(&mut self.lock().copied_bytes)
     }
 
     /// The followers whose last response said that their disk is full.
-    pub fn full_followers(&self) -> BTreeMap<u64, NoSpace> {
+    pub fn full_followers(&self) -> BTreeMap<NodeId, NoSpace> {
         self.lock().reports.iter().filter_map(|(node_id, report)| Some((*node_id, report.no_space?))).collect()
     }
 
     /// The followers whose last report satisfies the predicate `wanted`.
-    pub fn followers_reporting(&self, wanted: impl Fn(&FollowerReport) -> bool) -> BTreeSet<u64> {
+    pub fn followers_reporting(&self, wanted: impl Fn(&FollowerReport) -> bool) -> BTreeSet<NodeId> {
         self.lock().reports.iter().filter(|(_, report)| wanted(report)).map(|(node_id, _)| *node_id).collect()
     }
 
     /// Records a request from `leader`, unless a leader of a later term has been heard.
-    pub fn note_leader(&self, leader: Vote, missing: Vec<u64>, stuck: BTreeSet<u64>, ahead_ms: Option<i64>) {
+    pub fn note_leader(&self, leader: Vote, missing: Vec<NodeId>, stuck: BTreeSet<NodeId>, ahead_ms: Option<i64>) {
         let mut inner = self.lock();
         let term = |vote: &Vote| vote.leader_id.term;
         if inner.leader.as_ref().is_none_or(|before| term(&before.leader) <= term(&leader)) {
@@ -165,12 +166,12 @@ impl ContactTracker {
 
     /// Whether the node has not responded for longer than `timeout`. A node that follows a leader calls no other node,
     /// so this time begins at the leader's last request.
-    pub fn is_silent(&self, node_id: u64, timeout: Duration) -> bool {
+    pub fn is_silent(&self, node_id: NodeId, timeout: Duration) -> bool {
         self.silence(node_id) > timeout
     }
 
     /// For how long the node has not responded, as [`ContactTracker::is_silent`] counts it.
-    pub fn silence(&self, node_id: u64) -> Duration {
+    pub fn silence(&self, node_id: NodeId) -> Duration {
         let inner = self.lock();
         let last = inner.responses.get(&node_id).copied().max(inner.leader.as_ref().map(|last| last.at));
         last.unwrap_or(inner.started_at).elapsed()
@@ -196,12 +197,12 @@ mod tests {
     #[tokio::test]
     async fn a_node_is_silent_when_neither_it_nor_a_leader_was_heard_for_long_enough() {
         let contact = ContactTracker::new();
-        assert!(!contact.is_silent(2, TIMEOUT));
+        assert!(!contact.is_silent(NodeId(2), TIMEOUT));
         clock::sleep(LONGER).await;
-        contact.note_response(3);
-        assert!(contact.is_silent(2, TIMEOUT) && !contact.is_silent(3, TIMEOUT));
-        contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
-        assert!(!contact.is_silent(2, TIMEOUT));
+        contact.note_response(NodeId(3));
+        assert!(contact.is_silent(NodeId(2), TIMEOUT) && !contact.is_silent(NodeId(3), TIMEOUT));
+        contact.note_leader(Vote::new_committed(4, NodeId(3)), vec![], BTreeSet::new(), None);
+        assert!(!contact.is_silent(NodeId(2), TIMEOUT));
     }
 
     #[tokio::test]
@@ -211,11 +212,11 @@ mod tests {
             contact.recent_leader_request(TIMEOUT).map(|last| (last.leader.leader_id.term, last.missing))
         };
         assert_eq!(heard(&contact), None);
-        contact.note_leader(Vote::new_committed(4, 3), vec![], BTreeSet::new(), None);
-        contact.note_leader(Vote::new_committed(3, 2), vec![1], BTreeSet::new(), None);
+        contact.note_leader(Vote::new_committed(4, NodeId(3)), vec![], BTreeSet::new(), None);
+        contact.note_leader(Vote::new_committed(3, NodeId(2)), vec![NodeId(1)], BTreeSet::new(), None);
         assert_eq!(heard(&contact), Some((4, vec![])));
-        contact.note_leader(Vote::new_committed(4, 3), vec![1], BTreeSet::new(), None);
-        assert_eq!(heard(&contact), Some((4, vec![1])));
+        contact.note_leader(Vote::new_committed(4, NodeId(3)), vec![NodeId(1)], BTreeSet::new(), None);
+        assert_eq!(heard(&contact), Some((4, vec![NodeId(1)])));
         clock::sleep(LONGER).await;
         assert_eq!(heard(&contact), None);
     }

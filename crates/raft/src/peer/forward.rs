@@ -15,6 +15,7 @@ use futures_util::stream::{self, Stream, StreamExt};
 use openraft::async_runtime::WatchReceiver as _;
 use prost::Message as _;
 use seedlog_api::raft_v1 as v1;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{Mutex, select};
 use seedlog_state::entry::CheckedBytes;
@@ -37,7 +38,7 @@ pub struct Forwarder {
 }
 
 struct LeaderStream {
-    leader_id: u64,
+    leader_id: NodeId,
     calls: mpsc::UnboundedSender<QueuedCall>,
 }
 
@@ -156,7 +157,7 @@ impl PendingCalls {
 /// Unanswered calls hold this node's memory and backlog. If a leader is cut off, they would block the writes to its
 /// successor for the whole response timeout. So a leader that was replaced gets much less time.
 struct LeaderTimeout {
-    leader_id: u64,
+    leader_id: NodeId,
     server_metrics: ServerMetrics,
     while_leading: Duration,
     once_replaced: Duration,
@@ -211,8 +212,7 @@ async fn run_stream(
         ended = exchange(&peers, &leader, requests, &pending, &in_flight) => ended,
         reason = timeout.expired(&in_flight) => Status::deadline_exceeded(reason),
     };
-    let reason =
-        format!("the leader, node {:016x} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());
+    let reason = format!("the leader, node {} at {}, failed: {}", leader.node_id, leader.rpc_addr, ended.message());
     pending.end(&reason);
 }
 

@@ -6,6 +6,7 @@ use crate::stop::StopReason;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::FailureKind;
 use seedlog_api::raft_v1::forward_response::Result as Response;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::Outcome;
 use seedlog_state::history::Bookmark;
 
@@ -38,7 +39,7 @@ pub(super) fn decode(response: Option<Response>) -> ProposeResult {
 
 fn decode_failure(failure: v1::Failure) -> ProposeError {
     let leader = (failure.leader_id != 0)
-        .then(|| LeaderHint { node_id: failure.leader_id, rpc_addr: failure.leader_rpc_addr.clone() });
+        .then(|| LeaderHint { node_id: NodeId(failure.leader_id), rpc_addr: failure.leader_rpc_addr.clone() });
     match failure.kind() {
         FailureKind::Unspecified => ProposeError::Unknown { reason: failure.reason },
         FailureKind::NotLeader | FailureKind::Stopped => ProposeError::NotLeader { leader },
@@ -60,7 +61,7 @@ fn encode_failure(error: &ProposeError) -> v1::Failure {
         ProposeError::Unknown { reason } => v1::Failure { reason: reason.clone(), ..v1::Failure::default() },
         ProposeError::NotLeader { leader: None } => failure(FailureKind::NotLeader),
         ProposeError::NotLeader { leader: Some(LeaderHint { node_id, rpc_addr }) } => {
-            v1::Failure { leader_id: *node_id, leader_rpc_addr: rpc_addr.clone(), ..failure(FailureKind::NotLeader) }
+            v1::Failure { leader_id: node_id.0, leader_rpc_addr: rpc_addr.clone(), ..failure(FailureKind::NotLeader) }
         }
         &ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } => {
             v1::Failure { wanted_bytes, free_bytes, reserve_bytes, ..failure(FailureKind::DiskFull) }
@@ -109,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_forwarded_error_keeps_its_meaning() {
-        let leader = Some(LeaderHint { node_id: 9, rpc_addr: "a:1".into() });
+        let leader = Some(LeaderHint { node_id: NodeId(9), rpc_addr: "a:1".into() });
         let as_it_was = [
             ProposeError::NotLeader { leader },
             ProposeError::NotLeader { leader: None },

@@ -75,6 +75,7 @@ mod tests {
     use base64::prelude::{BASE64_STANDARD, Engine as _};
     use bytes::Bytes;
     use openraft::entry::RaftEntry as _;
+    use seedlog_runtime::ids::NodeId;
     use seedlog_state::entry::Append;
     use std::collections::BTreeMap;
 
@@ -84,7 +85,8 @@ mod tests {
         let ballot = Some(v1::Ballot { term: 2, node_id: 3, committed: true });
         let last = Some(v1::LogId { term: 2, index: 6 });
         let records = Append::from(vec![Bytes::from("value")]).encode();
-        let membership = Membership::new(vec![[3].into()], BTreeMap::from([(3, Peer::default())])).unwrap();
+        let membership =
+            Membership::new(vec![[NodeId(3)].into()], BTreeMap::from([(NodeId(3), Peer::default())])).unwrap();
         let entries = [
             Entry { id, kind: EntryKind::Records, time_ms: 9, payload: records.clone().into() },
             to_log(&RaftEntry::new_membership(log_id(id), membership)),

@@ -21,6 +21,7 @@ use openraft::raft::{
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::select;
 use seedlog_state::checkpoint::LazyCheckpoint;
@@ -50,7 +51,7 @@ pub struct Network {
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = PeerLink;
 
-    async fn new_client(&mut self, target: u64, peer: &Peer) -> PeerLink {
+    async fn new_client(&mut self, target: NodeId, peer: &Peer) -> PeerLink {
         let Network { peers, log, state } = self;
         PeerLink {
             peers: peers.clone(),
@@ -68,7 +69,7 @@ pub struct PeerLink {
     peers: Peers,
     log: Arc<SharedLog>,
     state: SharedState,
-    target: u64,
+    target: NodeId,
     /// The address in the membership, which is used unless gossip has reported one.
     fallback_addr: String,
     connection: Option<Connection>,
@@ -99,7 +100,7 @@ impl PeerLink {
 
     fn unreachable_error(&self, status: &Status) -> RpcError {
         let address = self.peers.addresses.latest_or(self.target, &self.fallback_addr);
-        let what = format!("node {:016x} at {address}: {:?}: {}", self.target, status.code(), status.message());
+        let what = format!("node {} at {address}: {:?}: {}", self.target, status.code(), status.message());
         Unreachable::from_string(what).into()
     }
 
@@ -282,7 +283,8 @@ where
 fn with_hints(request: v1::AppendRequest, contact: &ContactTracker) -> v1::AppendRequest {
     let LeaderHints { missing, stuck, majority_ahead_ms, use_reserve } = contact.hints();
     let clock_ms = majority_ahead_ms.map_or(0, |ahead| clock::wall_ms().saturating_add_signed(ahead));
-    let stuck = stuck.into_iter().collect();
+    let missing = missing.into_iter().map(|node_id| node_id.0).collect();
+    let stuck = stuck.into_iter().map(|node_id| node_id.0).collect();
     v1::AppendRequest { missing, stuck, clock_ms, use_reserve, ..request }
 }
 
@@ -398,7 +400,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             route: self.route(),
             leader: Some(wire::encode_ballot(&leader)),
             last: request.last_log_id().copied().map(wire::encode_log_id),
-            to: *request.to_node_id(),
+            to: request.to_node_id().0,
         };
 
         let call = client.transfer_leader(message);
@@ -406,7 +408,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         if response.refused.is_empty() {
             return Ok(Ok(()));
         }
-        let target = format!("{:016x}", self.target);
+        let target = self.target.to_string();
         tracing::info!(target, reason = response.refused, "the node refused the leadership");
         Ok(Err(TransferLeaderError::VoteChanged { expected: leader, actual: leader }))
     }

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::Identity;
 use seedlog_runtime::buggify::Threshold;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::{Dialer, node_wire as as_encoded};
 use seedlog_runtime::{Mutex, watch};
@@ -44,7 +45,7 @@ pub struct Peers {
     /// How long a response may take.
     pub(super) peer_timeout: Duration,
     /// For single calls, by node.
-    connections: Arc<Mutex<BTreeMap<u64, Arc<Connection>>>>,
+    connections: Arc<Mutex<BTreeMap<NodeId, Arc<Connection>>>>,
     /// For the calls of consumer groups. Thousands of these calls may wait, and must not delay other calls.
     group_connections: Arc<Mutex<Vec<Arc<Connection>>>>,
     group_call_bytes: Arc<Semaphore>,
@@ -98,7 +99,7 @@ impl Peers {
         &self.contact
     }
 
-    pub fn route(&self, to: u64) -> Option<v1::Route> {
+    pub fn route(&self, to: NodeId) -> Option<v1::Route> {
         Some(wire::route(self.me, to))
     }
 
@@ -106,7 +107,7 @@ impl Peers {
     ///
     /// # Errors
     /// If the address is invalid.
-    pub(super) fn connection(&self, node_id: u64, fallback_addr: &str) -> Result<Arc<Connection>, Status> {
+    pub(super) fn connection(&self, node_id: NodeId, fallback_addr: &str) -> Result<Arc<Connection>, Status> {
         let address = self.addresses.latest_or(node_id, fallback_addr);
         let mut all = self.connections.lock();
         if !all.get(&node_id).is_some_and(|connection| connection.is_reusable_for(&address)) {
@@ -132,11 +133,11 @@ impl Peers {
     ///
     /// # Errors
     /// As [`Peers::read_index`].
-    pub async fn log_ends(&self, leader: &LeaderHint) -> Result<BTreeMap<u64, u64>, Status> {
+    pub async fn log_ends(&self, leader: &LeaderHint) -> Result<BTreeMap<NodeId, u64>, Status> {
         let peer = self.connection(leader.node_id, &leader.rpc_addr)?;
         let request = v1::ReadIndexRequest { route: self.route(leader.node_id), include_log_ends: true };
         let response = as_encoded(peer.response(self.peer_timeout, peer.client().read_index(request)).await?)?;
-        Ok(response.log_ends.into_iter().map(|end| (end.node_id, end.end_index)).collect())
+        Ok(response.log_ends.into_iter().map(|end| (NodeId(end.node_id), end.end_index)).collect())
     }
 
     /// Gives the request of a group's member to the leader.
@@ -177,7 +178,7 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not respond in time.
-    pub async fn free_record_bytes(&self, node_id: u64, fallback_addr: &str) -> Result<u64, Status> {
+    pub async fn free_record_bytes(&self, node_id: NodeId, fallback_addr: &str) -> Result<u64, Status> {
         let peer = self.connection(node_id, fallback_addr)?;
         let request = v1::RoomRequest { route: self.route(node_id) };
         Ok(as_encoded(peer.response(self.peer_timeout, peer.client().room(request)).await?)?.bytes)
@@ -187,7 +188,7 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not respond in time, on the connection that carries the writes and reads of clients.
-    pub async fn ping(&self, node_id: u64, fallback_addr: &str) -> Result<(), Status> {
+    pub async fn ping(&self, node_id: NodeId, fallback_addr: &str) -> Result<(), Status> {
         let peer = self.connection(node_id, fallback_addr)?;
         let request = v1::PingRequest { route: self.route(node_id) };
         peer.response(self.peer_timeout, peer.client().ping(request)).await.map(drop)
@@ -199,7 +200,7 @@ impl Peers {
     /// If the node does not respond in time.
     pub async fn entries(
         &self,
-        node_id: u64,
+        node_id: NodeId,
         fallback_addr: &str,
         query: &EntryQuery,
     ) -> Result<v1::EntriesResponse, Status> {
@@ -213,7 +214,7 @@ impl Peers {
     ///
     /// # Errors
     /// If the node does not respond in time.
-    pub async fn report_loss(&self, node_id: u64, fallback_addr: &str, lost: bool) -> Result<u64, Status> {
+    pub async fn report_loss(&self, node_id: NodeId, fallback_addr: &str, lost: bool) -> Result<u64, Status> {
         let peer = self.connection(node_id, fallback_addr)?;
         let request = v1::LostRequest { route: self.route(node_id), lost };
         Ok(as_encoded(peer.response(self.peer_timeout, peer.client().lost(request)).await?)?.term)
@@ -223,9 +224,14 @@ impl Peers {
     ///
     /// # Errors
     /// If the voter does not respond in time, or cannot vote: it has lost the end of its log, or its disk is stalled.
-    pub async fn pre_vote(&self, node_id: u64, fallback_addr: &str, term: u64) -> Result<v1::PreVoteResponse, Status> {
+    pub async fn pre_vote(
+        &self,
+        node_id: NodeId,
+        fallback_addr: &str,
+        term: u64,
+    ) -> Result<v1::PreVoteResponse, Status> {
         let peer = self.connection(node_id, fallback_addr)?;
-        let candidate = Some(v1::Ballot { term, node_id: self.me.node_id, committed: false });
+        let candidate = Some(v1::Ballot { term, node_id: self.me.node_id.0, committed: false });
         let request = v1::PreVoteRequest { route: self.route(node_id), candidate, last: None };
         let response = peer.response(self.peer_timeout, peer.client().pre_vote(request)).await?;
         self.contact.note_response(node_id);

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::buggify::Threshold;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use seedlog_runtime::{ResourceOwner, clock, select};
 use seedlog_state::entry::{self, CheckedBytes};
@@ -30,7 +31,7 @@ struct ProposedCall {
 /// Returns the responses to the calls of the follower `from`.
 pub fn serve(
     node: Node,
-    from: u64,
+    from: NodeId,
     requests: impl Stream<Item = Result<v1::ForwardRequest, Status>> + Send + 'static,
 ) -> mpsc::Receiver<Result<v1::ForwardResponse, Status>> {
     /// How many responses wait for the transport.
@@ -42,7 +43,7 @@ pub fn serve(
 
 async fn serve_stream(
     node: Node,
-    from: u64,
+    from: NodeId,
     requests: impl Stream<Item = Result<v1::ForwardRequest, Status>> + Send + 'static,
     responses: mpsc::Sender<Result<v1::ForwardResponse, Status>>,
 ) {
@@ -111,7 +112,7 @@ fn begin_trace(node: &Node, trace: Option<v1::Trace>) -> Option<Arc<Call>> {
 /// Proposes a forwarded entry. `payload` is `None` if its checksum did not match.
 async fn propose(
     node: &Node,
-    from: u64,
+    from: NodeId,
     call: Option<&Arc<Call>>,
     command: bool,
     payload: Option<CheckedBytes>,

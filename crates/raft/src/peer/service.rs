@@ -18,6 +18,7 @@ use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_api::raft_v1::raft_server::{Raft, RaftServer};
 use seedlog_log::{EntrySource, Identity, RAFT_GROUP};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::rpc::{MESSAGE_BYTES_MAX, Services, node_wire as as_encoded};
 use seedlog_runtime::{Mutex, blocking, clock, select};
 use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};
@@ -180,7 +181,7 @@ impl Raft for PeerService {
         let voted = node.raft().pre_vote(wire::decode_pre_vote_request(request)?).await;
         let voted = wire::encode_pre_vote_response(&voted.map_err(|error| error_status(node, &error))?);
         respond(v1::PreVoteResponse {
-            without_caller: node.monitor().membership_without(caller).map(wire::encode_log_id),
+            without_caller: node.monitor().membership_without(NodeId(caller)).map(wire::encode_log_id),
             ..voted
         })
     }
@@ -218,12 +219,13 @@ impl Raft for PeerService {
         let node = self.node(request.route.as_ref())?;
         let leader = wire::decode_ballot(request.leader)?;
         // The successor begins an election, so it must be able to vote for itself.
-        if request.to == self.me.node_id {
+        let to = NodeId(request.to);
+        if to == self.me.node_id {
             node.tail_lost().check_may_vote()?;
             check_can_save_vote(node)?;
         }
 
-        let request = TransferLeaderRequest::new(leader, request.to, request.last.map(wire::decode_log_id));
+        let request = TransferLeaderRequest::new(leader, to, request.last.map(wire::decode_log_id));
         let taken = node.raft().handle_transfer_leader(request).await;
         let taken = taken.map_err(|fatal| stopped_status(node, &fatal))?;
         let refused = taken.err().map_or_else(String::new, |refused| refused.to_string());
@@ -238,7 +240,8 @@ impl Raft for PeerService {
         let node = self.node(request.route.as_ref())?;
         let read = node.confirm_leadership().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let log_ends = if request.include_log_ends { node.monitor().known_log_ends() } else { Default::default() };
-        let log_ends = log_ends.into_iter().map(|(node_id, end_index)| v1::LogEnd { node_id, end_index }).collect();
+        let log_ends =
+            log_ends.into_iter().map(|(node_id, end_index)| v1::LogEnd { node_id: node_id.0, end_index }).collect();
         respond(v1::ReadIndexResponse { read: Some(wire::encode_log_id(read)), log_ends })
     }
 
@@ -294,7 +297,7 @@ impl Raft for PeerService {
         let (first, rest) = first_message(request).await?;
         let node = self.node(first.route.as_ref())?;
         let from = first.route.as_ref().map_or(0, |route| route.from);
-        let responses = serve_forward::serve(node.clone(), from, with_first(first, rest));
+        let responses = serve_forward::serve(node.clone(), NodeId(from), with_first(first, rest));
         Ok(Response::new(ReceiverStream::new(responses).boxed()))
     }
 
@@ -310,7 +313,7 @@ impl Raft for PeerService {
         let request = received(request)?;
         let node = self.node(request.route.as_ref())?;
         let from = request.route.map(|route| route.from).unwrap_or_default();
-        respond(v1::LostResponse { term: node.note_follower_loss(from, request.lost).await })
+        respond(v1::LostResponse { term: node.note_follower_loss(NodeId(from), request.lost).await })
     }
 
     async fn entries(&self, request: Request<v1::EntriesRequest>) -> Result<Response<v1::EntriesResponse>, Status> {

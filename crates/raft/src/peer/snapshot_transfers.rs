@@ -6,12 +6,13 @@
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Clone, Default)]
 pub struct SnapshotTransfers {
-    by_follower: Arc<Mutex<BTreeMap<u64, FollowerTransfers>>>,
+    by_follower: Arc<Mutex<BTreeMap<NodeId, FollowerTransfers>>>,
 }
 
 #[derive(Default)]
@@ -23,17 +24,17 @@ struct FollowerTransfers {
 /// The transfer ends when this is dropped.
 pub struct RunningTransfer {
     transfers: SnapshotTransfers,
-    follower: u64,
+    follower: NodeId,
 }
 
 impl SnapshotTransfers {
-    pub fn begin(&self, follower: u64) -> RunningTransfer {
+    pub fn begin(&self, follower: NodeId) -> RunningTransfer {
         self.by_follower.lock().entry(follower).or_default().running += 1;
         RunningTransfer { transfers: self.clone(), follower }
     }
 
     /// Whether a transfer to `follower` has been running at any time since `at`.
-    pub fn has_run_since(&self, follower: u64, at: Instant) -> bool {
+    pub fn has_run_since(&self, follower: NodeId, at: Instant) -> bool {
         self.by_follower.lock().get(&follower).is_some_and(|it| it.running > 0 || it.last_ended_at > Some(at))
     }
 }
@@ -58,14 +59,14 @@ mod tests {
     async fn a_request_overlaps_a_transfer_that_ended_after_it_was_sent() {
         let transfers = SnapshotTransfers::default();
         let sent_before = clock::now() - Duration::from_millis(1);
-        assert!(!transfers.has_run_since(2, sent_before));
+        assert!(!transfers.has_run_since(NodeId(2), sent_before));
 
-        let transfer = transfers.begin(2);
-        assert!(transfers.has_run_since(2, clock::now()));
-        assert!(!transfers.has_run_since(3, sent_before));
+        let transfer = transfers.begin(NodeId(2));
+        assert!(transfers.has_run_since(NodeId(2), clock::now()));
+        assert!(!transfers.has_run_since(NodeId(3), sent_before));
 
         drop(transfer);
-        assert!(transfers.has_run_since(2, sent_before));
-        assert!(!transfers.has_run_since(2, clock::now()));
+        assert!(transfers.has_run_since(NodeId(2), sent_before));
+        assert!(!transfers.has_run_since(NodeId(2), clock::now()));
     }
 }

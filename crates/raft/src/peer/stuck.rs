@@ -4,6 +4,7 @@
 //! large packets. It is *late* if its responses arrive after the leader's lease has ended, as on a congested link.
 
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -14,14 +15,14 @@ const STUCK_AFTER_HEARTBEATS: u32 = 100;
 #[derive(Default)]
 pub struct StuckFollowerDetector {
     /// For each follower that lags: the last index that it has, and for how many heartbeats it has had no later one.
-    lagging: BTreeMap<u64, (Option<u64>, u32)>,
+    lagging: BTreeMap<NodeId, (Option<u64>, u32)>,
     /// Since when late responses keep the leader from accepting entries.
     late_since: Option<Instant>,
 }
 
 impl StuckFollowerDetector {
     /// Call this once for each heartbeat, with the followers that lag and their last indexes. Returns the stuck ones.
-    pub fn update_lagging(&mut self, lagging: impl Iterator<Item = (u64, Option<u64>)>) -> BTreeSet<u64> {
+    pub fn update_lagging(&mut self, lagging: impl Iterator<Item = (NodeId, Option<u64>)>) -> BTreeSet<NodeId> {
         let count = |(node_id, matched)| {
             let unmoved = self.lagging.get(&node_id).filter(|(before, _)| *before == matched);
             (node_id, (matched, unmoved.map_or(0, |(_, count)| count.saturating_add(1))))
@@ -36,7 +37,7 @@ impl StuckFollowerDetector {
 
     /// Call this once for each heartbeat, with the voters whose late responses keep the leader from accepting entries.
     /// Returns them if there have been some for `grace_period`.
-    pub fn update_late(&mut self, voters: BTreeSet<u64>, grace_period: Duration) -> BTreeSet<u64> {
+    pub fn update_late(&mut self, voters: BTreeSet<NodeId>, grace_period: Duration) -> BTreeSet<NodeId> {
         self.late_since = (!voters.is_empty()).then(|| self.late_since.unwrap_or_else(clock::now));
         if self.late_since.is_some_and(|since| since.elapsed() >= grace_period) { voters } else { BTreeSet::new() }
     }
@@ -50,9 +51,12 @@ mod tests {
     fn a_follower_that_lags_is_stuck_only_while_it_makes_no_progress() {
         let mut stuck = StuckFollowerDetector::default();
         for heartbeat in 0..=STUCK_AFTER_HEARTBEATS {
-            let found = stuck.update_lagging([(2, Some(7)), (3, Some(heartbeat.into()))].into_iter());
-            assert_eq!(Vec::from_iter(found), if heartbeat < STUCK_AFTER_HEARTBEATS { vec![] } else { vec![2] });
+            let found = stuck.update_lagging([(NodeId(2), Some(7)), (NodeId(3), Some(heartbeat.into()))].into_iter());
+            assert_eq!(
+                Vec::from_iter(found),
+                if heartbeat < STUCK_AFTER_HEARTBEATS { vec![] } else { vec![NodeId(2)] }
+            );
         }
-        assert!(stuck.update_lagging([(2, Some(8))].into_iter()).is_empty());
+        assert!(stuck.update_lagging([(NodeId(2), Some(8))].into_iter()).is_empty());
     }
 }

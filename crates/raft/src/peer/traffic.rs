@@ -3,6 +3,7 @@
 
 use crate::monitor::Monitor;
 use seedlog_api::raft_v1::{TrafficRequest, TrafficResponse};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ impl Monitor {
 
     /// Returns the counters of each member by its node id, including this node. Members that do not respond within the
     /// peer timeout are missing.
-    pub async fn cluster_traffic(&self) -> BTreeMap<u64, TrafficResponse> {
+    pub async fn cluster_traffic(&self) -> BTreeMap<NodeId, TrafficResponse> {
         let status = self.status();
         let peers = self.node.peers();
         let calls = status.members.iter().filter(|member| member.node_id != status.node_id).map(|member| async {

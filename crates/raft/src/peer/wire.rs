@@ -7,7 +7,7 @@ use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteReques
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::format::crc32c;
 use seedlog_log::{Identity, RAFT_GROUP};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_state::entry::{CheckedBytes, Entry, EntryId, EntryKind};
 use seedlog_state::history::Bookmark;
 use tonic::Status;
@@ -42,9 +42,9 @@ pub fn verify_checksum(bytes: Bytes, crc: u32) -> Result<CheckedBytes, Malformed
     require(CheckedBytes::received(bytes, crc), CHECKSUM)
 }
 
-pub fn route(me: Identity, to: u64) -> v1::Route {
+pub fn route(me: Identity, to: NodeId) -> v1::Route {
     let cluster_id = Bytes::copy_from_slice(&me.cluster_id.0.to_le_bytes());
-    v1::Route { cluster_id, to, from: me.node_id, group: RAFT_GROUP }
+    v1::Route { cluster_id, to: to.0, from: me.node_id.0, group: RAFT_GROUP }
 }
 
 /// The node and the Raft group to which a route leads.
@@ -55,7 +55,7 @@ pub fn destination(route: Option<&v1::Route>) -> Result<(Identity, u32), Malform
     let route = require(route, "route")?;
     let cluster_id =
         <[u8; 16]>::try_from(&route.cluster_id[..]).map_err(|_| MalformedMessage { what: "cluster id" })?;
-    Ok((Identity { cluster_id: ClusterId(u128::from_le_bytes(cluster_id)), node_id: route.to }, route.group))
+    Ok((Identity { cluster_id: ClusterId(u128::from_le_bytes(cluster_id)), node_id: NodeId(route.to) }, route.group))
 }
 
 pub fn encode_log_id(id: LogId) -> v1::LogId {
@@ -68,14 +68,14 @@ pub fn decode_log_id(id: v1::LogId) -> LogId {
 }
 
 pub fn encode_ballot(vote: &Vote) -> v1::Ballot {
-    v1::Ballot { term: vote.leader_id.term, node_id: vote.leader_id.voted_for, committed: vote.committed }
+    v1::Ballot { term: vote.leader_id.term, node_id: vote.leader_id.voted_for.0, committed: vote.committed }
 }
 
 /// # Errors
 /// If the ballot is missing.
 pub fn decode_ballot(ballot: Option<v1::Ballot>) -> Result<Vote, MalformedMessage> {
     let v1::Ballot { term, node_id, committed } = require(ballot, "ballot")?;
-    Ok(if committed { Vote::new_committed(term, node_id) } else { Vote::new(term, node_id) })
+    Ok(if committed { Vote::new_committed(term, NodeId(node_id)) } else { Vote::new(term, NodeId(node_id)) })
 }
 
 fn encode_entry(entry: &RaftEntry) -> v1::Entry {
@@ -270,11 +270,11 @@ mod tests {
             Payload::Blank,
             Payload::Normal(proposal(false)),
             Payload::Normal(proposal(true)),
-            Payload::Membership(Membership::from(BTreeMap::from([(u64::MAX, peer)]))),
+            Payload::Membership(Membership::from(BTreeMap::from([(NodeId(u64::MAX), peer)]))),
         ];
         let entries = (8..).zip(payloads).map(|(index, payload)| RaftEntry::new(at(3, index), payload)).collect();
         let request = AppendEntriesRequest {
-            vote: Vote::new_committed(3, 7),
+            vote: Vote::new_committed(3, NodeId(7)),
             prev_log_id: Some(at(2, 7)),
             entries,
             leader_commit: Some(at(2, 5)),
@@ -311,31 +311,33 @@ mod tests {
             Ok(None),
             Ok(Some(at(2, 0))),
             Err(AppendError::Conflict { log_id: at(1, 9), hint: None }),
-            Err(AppendError::HigherVote(Vote::new(4, 2))),
+            Err(AppendError::HigherVote(Vote::new(4, NodeId(2)))),
         ];
         for result in results {
             assert_eq!(decode_append_response(encode_append_response(&result)), Ok(result));
         }
         for granted in [true, false] {
-            let response = VoteResponse::new(Vote::new(4, 2), Some(at(1, 1)), granted);
+            let response = VoteResponse::new(Vote::new(4, NodeId(2)), Some(at(1, 1)), granted);
             assert_eq!(decode_vote_response(encode_vote_response(&response)).as_ref(), Ok(&response));
             assert_eq!(decode_pre_vote_response(encode_pre_vote_response(&response)), Ok(response));
         }
-        let leader = Some(Vote::new_committed(3, 1));
+        let leader = Some(Vote::new_committed(3, NodeId(1)));
         for leadership_transfer_from in [leader, None] {
-            let request = VoteRequest { leadership_transfer_from, ..VoteRequest::new(Vote::new(4, 2), None) };
+            let request = VoteRequest { leadership_transfer_from, ..VoteRequest::new(Vote::new(4, NodeId(2)), None) };
             assert_eq!(decode_vote_request(encode_vote_request(&request), leader), Ok(request));
         }
-        let request = VoteRequest::new(Vote::new(4, 2), Some(at(3, 9)));
+        let request = VoteRequest::new(Vote::new(4, NodeId(2)), Some(at(3, 9)));
         assert_eq!(decode_pre_vote_request(encode_pre_vote_request(&request)), Ok(request));
     }
 
     #[test]
     fn a_delayed_transfer_is_not_attributed_to_a_later_leader() {
-        let leadership_transfer_from = Some(Vote::new_committed(3, 1));
-        let sent =
-            encode_vote_request(&VoteRequest { leadership_transfer_from, ..VoteRequest::new(Vote::new(4, 2), None) });
-        let received = decode_vote_request(sent, Some(Vote::new_committed(4, 3))).unwrap();
+        let leadership_transfer_from = Some(Vote::new_committed(3, NodeId(1)));
+        let sent = encode_vote_request(&VoteRequest {
+            leadership_transfer_from,
+            ..VoteRequest::new(Vote::new(4, NodeId(2)), None)
+        });
+        let received = decode_vote_request(sent, Some(Vote::new_committed(4, NodeId(3)))).unwrap();
         assert_eq!(received.leadership_transfer_from, None);
     }
 
@@ -363,8 +365,8 @@ mod tests {
 
     #[test]
     fn a_route_names_its_destination() {
-        let me = Identity { cluster_id: ClusterId(u128::MAX - 1), node_id: 3 };
-        let destined = destination(Some(&route(me, 4))).unwrap();
-        assert_eq!(destined, (Identity { node_id: 4, ..me }, 0));
+        let me = Identity { cluster_id: ClusterId(u128::MAX - 1), node_id: NodeId(3) };
+        let destined = destination(Some(&route(me, NodeId(4)))).unwrap();
+        assert_eq!(destined, (Identity { node_id: NodeId(4), ..me }, 0));
     }
 }

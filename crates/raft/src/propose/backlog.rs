@@ -163,10 +163,11 @@ impl Drop for BacklogPermit {
 mod tests {
     use super::*;
     use futures_util::FutureExt as _;
+    use seedlog_runtime::ids::NodeId;
 
     const MIB: usize = 1 << 20;
-    const BACKFILL: ResourceOwner = ResourceOwner::Follower { node_id: 1 };
-    const MODEST: ResourceOwner = ResourceOwner::Follower { node_id: 2 };
+    const BACKFILL: ResourceOwner = ResourceOwner::Follower { node_id: NodeId(1) };
+    const MODEST: ResourceOwner = ResourceOwner::Follower { node_id: NodeId(2) };
 
     fn fill(backlog: &Arc<Backlog>) -> Vec<BacklogPermit> {
         Vec::from_iter(std::iter::from_fn(|| backlog.enter(&BACKFILL, MIB).now_or_never()))

@@ -8,6 +8,7 @@ use crate::peer::stuck::StuckFollowerDetector;
 use crate::types::TypeConfig;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
+use seedlog_runtime::ids::NodeId;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -33,7 +34,7 @@ pub(super) fn update(node: &Node, detector: &mut StuckFollowerDetector) {
 }
 
 /// The followers that lack entries, with their last indexes, unless silence or a full disk explains that.
-fn lagging_followers(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = (u64, Option<u64>)> {
+fn lagging_followers(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> impl Iterator<Item = (NodeId, Option<u64>)> {
     let full = node.peers().contact().full_followers();
     let matched = metrics.replication.iter().flatten().map(|(node_id, last)| (*node_id, last.map(|it| it.index)));
     matched.filter(move |(node_id, matched_index)| {
@@ -45,17 +46,17 @@ fn lagging_followers(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> impl Ite
 
 /// The voters that respond to this leader, but so late that its lease has ended. openraft accepts entries only while a
 /// majority has responded to a request sent within the peer timeout. Empty if the other voters are a majority.
-fn late_voters(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
+fn late_voters(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<NodeId> {
     let Some(heartbeats) = metrics.heartbeat.as_ref().filter(|_| metrics.state == ServerState::Leader) else {
         return BTreeSet::new();
     };
-    let is_late = |voter: &u64| {
+    let is_late = |voter: &NodeId| {
         // When this leader sent the last request to which the voter has responded.
         let sent_at = heartbeats.get(voter).copied().flatten();
         sent_at.is_none_or(|sent_at| sent_at.elapsed() >= node.config().peer_timeout())
     };
     let others = metrics.membership_config.membership().voter_ids().filter(|voter| *voter != metrics.id);
-    let late: BTreeSet<u64> = others.filter(is_late).collect();
+    let late: BTreeSet<NodeId> = others.filter(is_late).collect();
     if is_majority_without(metrics, &late) { BTreeSet::new() } else { &late - &node.monitor().silent_voters(metrics) }
 }
 
@@ -64,8 +65,8 @@ fn late_voters(node: &Node, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> 
 fn members_taking_no_entries(
     node: &Node,
     metrics: &RaftMetrics<TypeConfig>,
-    mut stuck: BTreeSet<u64>,
-) -> BTreeSet<u64> {
+    mut stuck: BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
     // An idle leader has no entries that would show a stalled disk.
     let stalled = node.peers().contact().followers_reporting(|report| report.disk_stalled);
     stuck.extend(stalled.into_iter().filter(|id| metrics.membership_config.membership().get_node(id).is_some()));

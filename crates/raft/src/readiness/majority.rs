@@ -8,6 +8,7 @@ use crate::types::TypeConfig;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{RaftMetrics, ServerState};
 use seedlog_api::raft_v1::NoSpace;
+use seedlog_runtime::ids::NodeId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,22 +23,22 @@ impl Monitor {
     }
 
     /// Whether another node has responded recently.
-    pub fn is_reachable(&self, node_id: u64) -> bool {
+    pub fn is_reachable(&self, node_id: NodeId) -> bool {
         !self.node.peers().contact().is_silent(node_id, self.node.config().silence_max())
     }
 
     /// The other voters that can serve reads, as far as this node knows. Empty unless it leads.
-    pub fn ready_followers(&self) -> Vec<u64> {
+    pub fn ready_followers(&self) -> Vec<NodeId> {
         let status = self.status();
         let contact = self.node.peers().contact();
         let troubled = contact.followers_reporting(|it| it.cannot_call || it.disk_stalled || it.no_space.is_some());
         let caught_up = status.members.iter().filter(|it| it.voter && it.matched_index >= Some(status.caught_up_index));
-        let is_ready = |id: &u64| *id != status.node_id && self.is_reachable(*id) && !troubled.contains(id);
+        let is_ready = |id: &NodeId| *id != status.node_id && self.is_reachable(*id) && !troubled.contains(id);
         caught_up.map(|member| member.node_id).filter(is_ready).collect()
     }
 
     /// For how long another node has not responded to this leader. `None` if it is reachable.
-    pub fn unreachable_for(&self, node_id: u64) -> Option<Duration> {
+    pub fn unreachable_for(&self, node_id: NodeId) -> Option<Duration> {
         (!self.is_reachable(node_id)).then(|| self.node.peers().contact().silence(node_id))
     }
 
@@ -47,7 +48,7 @@ impl Monitor {
         &self,
         metrics: &RaftMetrics<TypeConfig>,
         leader_request: Option<&LastLeaderRequest>,
-    ) -> Vec<u64> {
+    ) -> Vec<NodeId> {
         if let Some(request) = leader_request {
             return request.missing.clone();
         }
@@ -105,7 +106,7 @@ impl Monitor {
     }
 
     /// The other voters that do not respond to this node.
-    pub(super) fn silent_voters(&self, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
+    pub(super) fn silent_voters(&self, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<NodeId> {
         let contact = self.node.peers().contact();
         let timeout = self.node.config().silence_max();
         let others = metrics.membership_config.membership().voter_ids().filter(|voter| *voter != metrics.id);
@@ -116,10 +117,10 @@ impl Monitor {
 /// Adds the `full` disks to the other nodes, those with more room first, and returns the one that completes a majority.
 /// `None` if the majority needs none of them, or if all of them are not enough.
 fn fullest_disk_in_majority(
-    full: BTreeMap<u64, NoSpace>,
-    is_majority_without: impl Fn(&BTreeSet<u64>) -> bool,
+    full: BTreeMap<NodeId, NoSpace>,
+    is_majority_without: impl Fn(&BTreeSet<NodeId>) -> bool,
 ) -> Option<NoSpace> {
-    let mut missing: BTreeSet<u64> = full.keys().copied().collect();
+    let mut missing: BTreeSet<NodeId> = full.keys().copied().collect();
     if is_majority_without(&missing) {
         return None;
     }
@@ -135,7 +136,7 @@ fn fullest_disk_in_majority(
     None
 }
 
-pub(super) fn is_majority_without(metrics: &RaftMetrics<TypeConfig>, missing: &BTreeSet<u64>) -> bool {
+pub(super) fn is_majority_without(metrics: &RaftMetrics<TypeConfig>, missing: &BTreeSet<NodeId>) -> bool {
     rules::is_majority_without(metrics.membership_config.membership(), missing)
 }
 
@@ -146,7 +147,8 @@ mod tests {
     #[test]
     fn a_disk_that_the_majority_can_do_without_does_not_count() {
         let full = BTreeMap::from(
-            [(1, 10), (2, 30), (3, 20)].map(|(id, free_bytes)| (id, NoSpace { free_bytes, ..NoSpace::default() })),
+            [(1, 10), (2, 30), (3, 20)]
+                .map(|(id, free_bytes)| (NodeId(id), NoSpace { free_bytes, ..NoSpace::default() })),
         );
         let needed = |spare| {
             fullest_disk_in_majority(full.clone(), |missing| missing.len() <= spare).map(|disk| disk.free_bytes)

@@ -12,6 +12,7 @@ use crate::node::Node;
 use crate::types::LogId;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{clock, select, watch};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -248,7 +249,7 @@ impl Monitor {
     }
 
     /// The entry with the newest committed membership, if `node_id` does not belong to this membership.
-    pub(crate) fn membership_without(&self, node_id: u64) -> Option<LogId> {
+    pub(crate) fn membership_without(&self, node_id: NodeId) -> Option<LogId> {
         let metrics = self.node.server_metrics().borrow_watched();
         let membership = &metrics.committed_membership_config;
         if membership.membership().get_node(&node_id).is_some() { None } else { *membership.log_id() }

@@ -3,6 +3,7 @@
 
 use crate::membership::VOTERS_MAX;
 use crate::types::Membership;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,10 +14,10 @@ pub enum NotReadyReason {
     /// The cluster has removed the node.
     #[error(
         "removed from the cluster. To come back as a new member, stop this node, delete its data directory and \
-         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id:016x}` with \
+         start it again. To come back with its records, run `seedlog cluster replace OLD {node_id}` with \
          the `--addr` of a member, where OLD is the voter that leaves"
     )]
-    Removed { node_id: u64 },
+    Removed { node_id: NodeId },
     /// The names of the voters that do not respond. The others are not a majority.
     #[error(
         "{} of {voters} voters reachable: {} {} not",
@@ -89,7 +90,7 @@ pub enum LeaderContact {
 
 /// What a node knows at one moment. Collecting the facts of a ready node allocates nothing.
 pub struct ReadinessInputs<'a> {
-    pub node_id: u64,
+    pub node_id: NodeId,
     pub node_name: &'a str,
     pub has_stopped: bool,
     /// Another node has reported that the cluster removed this one.
@@ -112,9 +113,9 @@ pub struct ReadinessInputs<'a> {
     /// The time limit for an election, if this node has been without a leader for longer.
     pub leader_silent_for: Option<Duration>,
     /// The voters that do not respond. Empty if the others are a majority.
-    pub missing: Vec<u64>,
+    pub missing: Vec<NodeId>,
     /// The members that accept no entries from the leader.
-    pub stuck: BTreeSet<u64>,
+    pub stuck: BTreeSet<NodeId>,
 
     pub term: u64,
     pub applied: Option<EntryId>,
@@ -184,21 +185,21 @@ fn awaits_promotion(inputs: &ReadinessInputs) -> bool {
         return false;
     }
 
-    let has_this_name = |voter: &u64| membership.get_node(voter).is_some_and(|peer| peer.name == inputs.node_name);
+    let has_this_name = |voter: &NodeId| membership.get_node(voter).is_some_and(|peer| peer.name == inputs.node_name);
     old_voters.len() < VOTERS_MAX || old_voters.iter().any(has_this_name)
 }
 
-fn names<'a>(membership: &Membership, node_ids: impl IntoIterator<Item = &'a u64>) -> Vec<String> {
-    let name = |node_id: &u64| match membership.get_node(node_id) {
+fn names<'a>(membership: &Membership, node_ids: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {
+    let name = |node_id: &NodeId| match membership.get_node(node_id) {
         Some(peer) if !peer.name.is_empty() => peer.name.clone(),
-        _ => format!("{node_id:016x}"),
+        _ => node_id.to_string(),
     };
     node_ids.into_iter().map(name).collect()
 }
 
-pub fn is_majority_without(membership: &Membership, missing: &BTreeSet<u64>) -> bool {
+pub fn is_majority_without(membership: &Membership, missing: &BTreeSet<NodeId>) -> bool {
     let has_majority =
-        |voters: &BTreeSet<u64>| voters.is_empty() || voters.difference(missing).count() > voters.len() / 2;
+        |voters: &BTreeSet<NodeId>| voters.is_empty() || voters.difference(missing).count() > voters.len() / 2;
     // While the voters change, decisions need a majority of the old voters and a majority of the new ones.
     membership.get_joint_config().iter().all(has_majority)
 }
@@ -214,15 +215,15 @@ mod tests {
 
     /// The nodes `n1` to `n20`, with one set of voters, or with the old and the new set.
     fn membership<const N: usize>(voters: [RangeInclusive<u64>; N]) -> Membership {
-        let node = |id: u64| (id, Peer { name: format!("n{id}"), ..Peer::default() });
-        let nodes: BTreeMap<u64, Peer> = (1..=20).map(node).collect();
-        Membership::new(voters.map(BTreeSet::from_iter).to_vec(), nodes).unwrap()
+        let node = |id: u64| (NodeId(id), Peer { name: format!("n{id}"), ..Peer::default() });
+        let nodes: BTreeMap<NodeId, Peer> = (1..=20).map(node).collect();
+        Membership::new(voters.map(|voters| BTreeSet::from_iter(voters.map(NodeId))).to_vec(), nodes).unwrap()
     }
 
     /// Node 1 follows a leader, and has no fault.
     fn healthy(membership: &Membership) -> ReadinessInputs<'_> {
         ReadinessInputs {
-            node_id: 1,
+            node_id: NodeId(1),
             node_name: "n1",
             has_stopped: false,
             is_removed: false,
@@ -254,18 +255,21 @@ mod tests {
     fn each_fault_hides_the_less_basic_ones() {
         type Fault = fn(&mut ReadinessInputs);
         let faults: [(Fault, NotReadyReason); 13] = [
-            (|it| it.node_id = 4, NotVotingYet),
+            (|it| it.node_id = NodeId(4), NotVotingYet),
             (|it| it.has_reached_a_peer = false, Connecting),
             (|it| it.is_behind = true, CatchingUp),
             (|it| it.is_leader_unreachable = true, LeaderUnreachable),
             (|it| it.leader = NotHeard, NoLeader),
             (|it| it.leader_silent_for = Some(LONGEST), LeaderSilent { timeout: LONGEST }),
-            (|it| it.stuck = [2, 3].into(), stuck(&["n2", "n3"])),
-            (|it| it.missing = vec![1, 2], NoMajority { voters: 3, missing: vec!["n1".into(), "n2".into()] }),
+            (|it| it.stuck = [2, 3].map(NodeId).into(), stuck(&["n2", "n3"])),
+            (
+                |it| it.missing = vec![NodeId(1), NodeId(2)],
+                NoMajority { voters: 3, missing: vec!["n1".into(), "n2".into()] },
+            ),
             (|it| it.is_disk_full = true, DiskFull),
             (|it| it.is_disk_unreadable = true, DiskUnreadable),
             (|it| it.disk_stalled_for = Some(LONGEST), DiskStalled { timeout: LONGEST }),
-            (|it| it.is_removed = true, Removed { node_id: 4 }),
+            (|it| it.is_removed = true, Removed { node_id: NodeId(4) }),
             (|it| it.has_stopped = true, NoLeader),
         ];
 
@@ -297,12 +301,20 @@ mod tests {
             ("cut off before it led", ReadinessInputs { is_leader_unreachable: true, ..leader() }, None),
             ("a new term", ReadinessInputs { term: 8, ..leader() }, Some(CatchingUp)),
             ("nothing applied", ReadinessInputs { applied: None, ..follower() }, Some(CatchingUp)),
-            ("this node is stuck", ReadinessInputs { stuck: [1].into(), ..follower() }, Some(stuck(&["n1"]))),
-            ("a minority is stuck", ReadinessInputs { stuck: [2].into(), ..follower() }, None),
-            ("no new majority", ReadinessInputs { stuck: [2].into(), ..healthy(&shrinking) }, Some(stuck(&["n2"]))),
+            (
+                "this node is stuck",
+                ReadinessInputs { stuck: [1].map(NodeId).into(), ..follower() },
+                Some(stuck(&["n1"])),
+            ),
+            ("a minority is stuck", ReadinessInputs { stuck: [2].map(NodeId).into(), ..follower() }, None),
+            (
+                "no new majority",
+                ReadinessInputs { stuck: [2].map(NodeId).into(), ..healthy(&shrinking) },
+                Some(stuck(&["n2"])),
+            ),
             (
                 "no name",
-                ReadinessInputs { stuck: [1, 255].into(), ..follower() },
+                ReadinessInputs { stuck: [1, 255].map(NodeId).into(), ..follower() },
                 Some(stuck(&["n1", "00000000000000ff"])),
             ),
             ("half promoted", ReadinessInputs { committed_membership: &promoting, ..follower() }, Some(NotVotingYet)),

@@ -3,6 +3,7 @@
 use crate::peer::{EntryQuery, Peers, status_reason, wire};
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::blocking;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::checkpoint::{Checkpoint, ReceivedPieces};
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 pub struct FetchRound<'a> {
     peers: &'a Peers,
     /// Node ids and addresses.
-    addresses: &'a BTreeMap<u64, String>,
+    addresses: &'a BTreeMap<NodeId, String>,
     query: &'a EntryQuery,
     /// Selects the current peer, modulo the number of peers. It outlives the round, so that the next round continues
     /// with the same peer if that one has helped.
@@ -23,7 +24,7 @@ pub struct FetchRound<'a> {
 impl<'a> FetchRound<'a> {
     pub fn new(
         peers: &'a Peers,
-        addresses: &'a BTreeMap<u64, String>,
+        addresses: &'a BTreeMap<NodeId, String>,
         query: &'a EntryQuery,
         peer_cursor: &'a mut usize,
     ) -> FetchRound<'a> {
@@ -67,7 +68,7 @@ impl<'a> FetchRound<'a> {
     /// The last response did not help: notes the reason, and moves to the next peer.
     pub fn skip_peer(&mut self, why: &str) {
         let (node_id, _) = self.current_peer();
-        self.refusals.push_str(&format!("; node {node_id:016x} responds: {why}"));
+        self.refusals.push_str(&format!("; node {node_id} responds: {why}"));
         *self.peer_cursor += 1;
         self.peers_left -= 1;
     }
@@ -77,7 +78,7 @@ impl<'a> FetchRound<'a> {
         self.refusals
     }
 
-    fn current_peer(&self) -> (u64, &'a str) {
+    fn current_peer(&self) -> (NodeId, &'a str) {
         let (node_id, address) =
             self.addresses.iter().nth(*self.peer_cursor % self.addresses.len()).expect("within the length");
         (*node_id, address)

@@ -16,6 +16,7 @@ use crate::stop::StopSignal;
 use crate::storage::shared::{SharedLog, SharedState};
 use crate::storage::writer::{WriterQueue, WriterRequest};
 use seedlog_log::{DamagedSegment, OpenError, RepairedSegment, SegmentCondition, SegmentRepairer};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{blocking, clock, select};
 use seedlog_state::entry::Entry;
 use std::collections::BTreeMap;
@@ -40,7 +41,7 @@ pub struct LiveRepairContext {
     pub shared: Arc<SharedLog>,
     pub peers: Peers,
     pub addresses: Addresses,
-    pub node_id: u64,
+    pub node_id: NodeId,
     /// The pause before the same peer is asked again.
     pub retry_delay: Duration,
     pub stop: StopSignal,
@@ -276,7 +277,7 @@ impl RepairWorker {
     async fn fetch_missing(
         &mut self,
         segment: &DamagedSegment,
-        addresses: &BTreeMap<u64, String>,
+        addresses: &BTreeMap<NodeId, String>,
         job: &mut RepairJob,
     ) -> Result<(), UnavailableEntries> {
         let missing = segment.missing();
@@ -340,7 +341,7 @@ impl RepairWorker {
         }
     }
 
-    fn peers_in(&self, state: &SharedState) -> BTreeMap<u64, String> {
+    fn peers_in(&self, state: &SharedState) -> BTreeMap<NodeId, String> {
         let membership = state.read().membership.clone();
         peer_addresses(&self.context.addresses, &membership, self.context.node_id)
     }
@@ -376,7 +377,7 @@ impl RepairWorker {
     async fn fetch(
         &self,
         query: &EntryQuery,
-        addresses: &BTreeMap<u64, String>,
+        addresses: &BTreeMap<NodeId, String>,
         job: &mut RepairJob,
     ) -> Result<Vec<Entry>, UnavailableEntries> {
         let mut round = FetchRound::new(&self.context.peers, addresses, query, &mut job.peer_cursor);

@@ -148,12 +148,13 @@ mod tests {
     use super::*;
     use seedlog_runtime::disk::{OpenMode, SimDisk};
     use seedlog_runtime::ids::ClusterId;
+    use seedlog_runtime::ids::NodeId;
 
     fn file() -> (SimDisk, TailLostFile) {
         let disk = SimDisk::new(1);
         disk.create_dir_all("/raft/0".as_ref()).unwrap();
         disk.sync_dir("/raft".as_ref()).unwrap();
-        let owner = Identity { cluster_id: ClusterId(7), node_id: 1 };
+        let owner = Identity { cluster_id: ClusterId(7), node_id: NodeId(1) };
         (disk.clone(), TailLostFile::new(Arc::new(disk), "/raft/0".as_ref(), owner))
     }
 
@@ -176,19 +177,19 @@ mod tests {
         damaged.write_all_at(b"nonsense", 0).unwrap();
         assert!(file.exists().unwrap());
         file.set().unwrap();
-        let other = TailLostFile { owner: Identity { cluster_id: ClusterId(7), node_id: 2 }, ..file };
+        let other = TailLostFile { owner: Identity { cluster_id: ClusterId(7), node_id: NodeId(2) }, ..file };
         assert!(other.exists().is_err());
     }
 
     #[test]
     fn a_node_with_a_lost_tail_gives_no_vote_and_only_an_informed_leader_appends() {
         let tail_lost = TailLostMarker::new(file().1, true);
-        let leader = Vote::new_committed(3, 2);
+        let leader = Vote::new_committed(3, NodeId(2));
         assert!(tail_lost.check_may_vote().is_err() && tail_lost.check_may_append(&leader).is_err());
         assert_eq!(*tail_lost.refused_leader.borrow(), Some(leader));
         tail_lost.informed_leader.send(Some(leader));
         assert!(tail_lost.check_may_vote().is_err() && tail_lost.check_may_append(&leader).is_ok());
-        assert!(tail_lost.check_may_append(&Vote::new_committed(4, 2)).is_err());
+        assert!(tail_lost.check_may_append(&Vote::new_committed(4, NodeId(2))).is_err());
         let whole = TailLostMarker::new(file().1, false);
         assert!(whole.check_may_vote().is_ok() && whole.check_may_append(&leader).is_ok());
     }

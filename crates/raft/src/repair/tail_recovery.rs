@@ -14,6 +14,7 @@ use crate::peer::status_reason;
 use crate::peer::wire::decode_log_id;
 use crate::types::{LogId, Vote, entry_id};
 use seedlog_api::raft_v1 as v1;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{blocking, clock, select};
 use seedlog_state::Command;
 use std::sync::atomic::Ordering;
@@ -59,10 +60,10 @@ impl Node {
 
     /// A follower reports that it has lost acknowledged entries, or has them again. Returns the term in which this node
     /// leads; 0 if it does not lead.
-    pub(crate) async fn note_follower_loss(&self, node_id: u64, lost: bool) -> u64 {
+    pub(crate) async fn note_follower_loss(&self, node_id: NodeId, lost: bool) -> u64 {
         let Status { role: Role::Leader, term, .. } = self.monitor().status() else { return 0 };
         if lost {
-            tracing::warn!(node = format!("{node_id:016x}"), "a follower has lost entries that it acknowledged");
+            tracing::warn!(node = %node_id, "a follower has lost entries that it acknowledged");
         }
 
         // Allows one shorter log of this follower. For all other followers, a shorter log must stay an error, because

@@ -8,6 +8,7 @@ use crate::repair::tail_lost::TailLostFile;
 use crate::storage::state_machine::Raft;
 use crate::types::{Membership, Peer, TypeConfig, Vote};
 use seedlog_runtime::blocking;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use std::collections::BTreeMap;
 
@@ -56,7 +57,7 @@ pub(super) async fn begin_elections(
 
 /// Whether a log that names this node as the only voter has lost the entries that made other nodes voters. The proof is
 /// a vote for another node, in a later term than that of the last entry.
-async fn has_lost_its_voters(raft: &Raft, node_id: u64, stored: &StoredRaftState) -> Result<bool, StartError> {
+async fn has_lost_its_voters(raft: &Raft, node_id: NodeId, stored: &StoredRaftState) -> Result<bool, StartError> {
     let Some(vote) = stored.vote else { return Ok(false) };
     let candidate = vote.leader_id;
     let is_later_term = stored.last.is_none_or(|last| candidate.term > last.term);
@@ -68,7 +69,7 @@ async fn has_lost_its_voters(raft: &Raft, node_id: u64, stored: &StoredRaftState
     }
     tracing::error!(
         term = candidate.term,
-        voted_for = format!("{:016x}", candidate.voted_for),
+        voted_for = %candidate.voted_for,
         "the disk has lost the end of the log: the log names this node as the only voter, but the node has voted for \
          another node in a later term"
     );
@@ -83,7 +84,7 @@ async fn begin_cluster(raft: &Raft, config: &NodeConfig) -> Result<(), StartErro
 
 /// Whether `node_id` was a voter in the committed membership, the one before the newest in the log. Then the node may
 /// have led while the cluster removed it.
-async fn was_committed_voter(raft: &Raft, node_id: u64) -> Result<bool, StartError> {
+async fn was_committed_voter(raft: &Raft, node_id: NodeId) -> Result<bool, StartError> {
     let is_voter = move |state: &openraft::RaftState<TypeConfig>| {
         state.membership_state.committed().voter_ids().any(|voter| voter == node_id)
     };

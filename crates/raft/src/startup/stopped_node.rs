@@ -6,6 +6,7 @@ use crate::storage::vote::VoteFile;
 use crate::types::{Membership, Peer, decode_membership};
 use seedlog_log::{DataDir, Identity, OpenError};
 use seedlog_runtime::disk::Disk;
+use seedlog_runtime::ids::NodeId;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -38,12 +39,12 @@ impl StoppedNode {
         Ok(StoppedNode::of(&membership, me.node_id, has_led, is_tail_lost))
     }
 
-    fn of(membership: &Membership, me: u64, has_led: bool, is_tail_lost: bool) -> StoppedNode {
+    fn of(membership: &Membership, me: NodeId, has_led: bool, is_tail_lost: bool) -> StoppedNode {
         let others =
             membership.nodes().filter(|(id, _)| **id != me && membership.voter_ids().any(|voter| voter == **id));
         // During a change of the voters, there are two groups, and each needs a majority. But the others may
         // have finished or undone the change without this node.
-        let suffice = |voters: &std::collections::BTreeSet<u64>| {
+        let suffice = |voters: &std::collections::BTreeSet<NodeId>| {
             voters.iter().filter(|voter| **voter != me).count() > voters.len() / 2
         };
         StoppedNode {
@@ -63,19 +64,20 @@ mod tests {
 
     #[test]
     fn a_node_whose_removal_has_begun_may_lack_records() {
-        let nodes: BTreeMap<u64, Peer> = [1, 2].map(|id| (id, Peer::default())).into();
-        let membership = Membership::new(vec![[1, 2].into(), [2].into()], nodes).unwrap();
-        let stopped = StoppedNode::of(&membership, 1, true, false);
+        let nodes: BTreeMap<NodeId, Peer> = [1, 2].map(|id| (NodeId(id), Peer::default())).into();
+        let membership = Membership::new(vec![[1, 2].map(NodeId).into(), [NodeId(2)].into()], nodes).unwrap();
+        let stopped = StoppedNode::of(&membership, NodeId(1), true, false);
         assert!(stopped.others_suffice && !stopped.has_led);
     }
 
     #[test]
     fn two_others_can_acknowledge_records_alone_and_one_other_cannot() {
-        let peer = |id: u64| (id, Peer { name: format!("node-{id}"), ..Peer::default() });
+        let peer = |id: u64| (NodeId(id), Peer { name: format!("node-{id}"), ..Peer::default() });
         for (voters, suffice) in [(vec![1], false), (vec![1, 2], false), (vec![1, 2, 3], true), (vec![2, 3, 4], true)] {
-            let nodes: BTreeMap<u64, Peer> = (1..=5).map(peer).collect();
-            let membership = Membership::new(vec![BTreeSet::from_iter(voters.clone())], nodes).unwrap();
-            let stopped = StoppedNode::of(&membership, 1, false, false);
+            let nodes: BTreeMap<NodeId, Peer> = (1..=5).map(peer).collect();
+            let membership =
+                Membership::new(vec![BTreeSet::from_iter(voters.iter().copied().map(NodeId))], nodes).unwrap();
+            let stopped = StoppedNode::of(&membership, NodeId(1), false, false);
             assert_eq!(stopped.others_suffice, suffice, "{voters:?}");
             assert_eq!(stopped.others.len(), voters.iter().filter(|voter| **voter != 1).count());
             assert_eq!(stopped.me.unwrap().name, "node-1");

@@ -3,6 +3,7 @@
 use crate::types::Vote;
 use seedlog_log::{Identity, OpenError, atomic_file};
 use seedlog_runtime::disk::Disk;
+use seedlog_runtime::ids::NodeId;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -91,7 +92,7 @@ impl VoteFile {
 fn encode(vote: &Vote, owner: Identity) -> [u8; 41] {
     let mut body = [0; 41];
     body[..8].copy_from_slice(&vote.leader_id.term.to_le_bytes());
-    body[8..16].copy_from_slice(&vote.leader_id.voted_for.to_le_bytes());
+    body[8..16].copy_from_slice(&vote.leader_id.voted_for.0.to_le_bytes());
     body[16] = u8::from(vote.committed);
     body[17..].copy_from_slice(&owner.encode());
     body
@@ -104,8 +105,8 @@ fn decode(body: &[u8]) -> Option<(Vote, Identity)> {
     let node = u64::from_le_bytes(*node);
     let (committed, owner) = rest.split_first()?;
     let vote = match committed {
-        0 => Vote::new(term, node),
-        1 => Vote::new_committed(term, node),
+        0 => Vote::new(term, NodeId(node)),
+        1 => Vote::new_committed(term, NodeId(node)),
         _ => return None,
     };
     Some((vote, Identity::decode(owner)?))
@@ -121,27 +122,31 @@ mod tests {
     fn a_vote_that_is_older_than_the_log_is_refused_unless_the_log_came_from_peers() {
         let disk = SimDisk::new(1);
         disk.create_dir_all("/raft/0".as_ref()).unwrap();
-        let file = VoteFile::new(Arc::new(disk), "/raft/0".as_ref(), Identity { cluster_id: ClusterId(7), node_id: 1 });
+        let file = VoteFile::new(
+            Arc::new(disk),
+            "/raft/0".as_ref(),
+            Identity { cluster_id: ClusterId(7), node_id: NodeId(1) },
+        );
         let refused = |last_term| file.check(file.read().unwrap().as_ref(), last_term).map_err(|bad| bad.to_string());
         assert_eq!(refused(0), Ok(()));
         assert!(refused(1).unwrap_err().contains("it is missing"));
         file.raise(5).unwrap();
         assert!(refused(1).is_err(), "a lost vote stays lost");
 
-        file.save(&Vote::new_committed(3, 2)).unwrap();
+        file.save(&Vote::new_committed(3, NodeId(2))).unwrap();
         assert_eq!(refused(3), Ok(()));
         let old = refused(4).unwrap_err();
         assert!(old.contains("/raft/0/vote is damaged: it is an old copy") && old.contains("delete its data"), "{old}");
         file.raise(2).unwrap();
-        assert_eq!(file.read().unwrap(), Some(Vote::new_committed(3, 2)));
+        assert_eq!(file.read().unwrap(), Some(Vote::new_committed(3, NodeId(2))));
         file.raise(4).unwrap();
-        assert_eq!((refused(4), file.read().unwrap()), (Ok(()), Some(Vote::new(4, 1))));
+        assert_eq!((refused(4), file.read().unwrap()), (Ok(()), Some(Vote::new(4, NodeId(1)))));
     }
 
     #[test]
     fn a_vote_comes_back_as_it_was_given() {
-        for vote in [Vote::new(3, u64::MAX), Vote::new_committed(u64::MAX, 1)] {
-            let owner = Identity { cluster_id: ClusterId(u128::MAX - 1), node_id: 7 };
+        for vote in [Vote::new(3, NodeId(u64::MAX)), Vote::new_committed(u64::MAX, NodeId(1))] {
+            let owner = Identity { cluster_id: ClusterId(u128::MAX - 1), node_id: NodeId(7) };
             let encoded = encode(&vote, owner);
             assert_eq!(decode(&encoded), Some((vote, owner)));
             for end in 0..encoded.len() {

@@ -9,6 +9,7 @@ use super::spans::spans_of;
 use crate::node::Node;
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{clock, select};
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,13 +43,13 @@ pub async fn run(node: Node, calls: Arc<Mutex<mpsc::Receiver<ExportMessage>>>) {
 }
 
 /// Waits for the peers and this node's disk to store the call's entry. Returns the peers that still lack it.
-async fn wait_for_peers(node: &Node, call: &EndedCall) -> Vec<u64> {
+async fn wait_for_peers(node: &Node, call: &EndedCall) -> Vec<NodeId> {
     let me = node.config().node_id;
     let deadline = call.kept.ended + PEER_WAIT_MAX;
-    let is_silent = |peer: &u64| node.peers().contact().is_silent(*peer, node.config().peer_timeout());
+    let is_silent = |peer: &NodeId| node.peers().contact().is_silent(*peer, node.config().peer_timeout());
     let mut metrics = node.raft().metrics();
     loop {
-        let lacking: Vec<u64> = {
+        let lacking: Vec<NodeId> = {
             let seen = metrics.borrow_watched();
             // Empty if this node no longer leads.
             let nodes = seen.replication.iter().flatten();

@@ -18,6 +18,7 @@ use crate::node::Node;
 use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::clock::{self, Instant, WallClock};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use seedlog_trace::{AttributeValue, Call, Context, Span, SpanKind};
 use std::sync::Arc;
@@ -35,11 +36,11 @@ pub struct TracedProposal {
 /// The span `forward`, to which the spans of the leader belong.
 pub struct ForwardSpan {
     span_id: u64,
-    leader: u64,
+    leader: NodeId,
 }
 
 /// Begins the span of a call that is forwarded to `leader`. Also returns the trace context to send with the call.
-pub fn begin_forward_span(node: &Node, leader: u64, call: &Call) -> (ForwardSpan, v1::Trace) {
+pub fn begin_forward_span(node: &Node, leader: NodeId, call: &Call) -> (ForwardSpan, v1::Trace) {
     let span_id = node.monitor().tracer().span_id();
     (ForwardSpan { span_id, leader }, to_wire(&Context { span_id, ..call.context.clone() }, call.age()))
 }
@@ -68,10 +69,10 @@ impl TracedProposal {
     }
 }
 
-fn name_of(node: &Node, peer: u64) -> AttributeValue {
+fn name_of(node: &Node, peer: NodeId) -> AttributeValue {
     let metrics = node.server_metrics().borrow_watched();
     let known = metrics.membership_config.membership().get_node(&peer);
-    known.map_or_else(|| format!("{peer:016x}").as_str().into(), |known| known.name.as_str().into())
+    known.map_or_else(|| peer.to_string().as_str().into(), |known| known.name.as_str().into())
 }
 
 /// What a follower tells the leader about a call.
@@ -126,7 +127,7 @@ impl<'a> ChildSpanBuilder<'a> {
 }
 
 /// The spans of an entry that this node committed as leader. `silent` are the peers that have not responded.
-pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
+pub fn spans_of(node: &Node, call: &EndedCall, silent: &[NodeId]) -> Vec<Span> {
     let EndedCall { kept, proposed, entry, events } = call;
     let proposed = *proposed;
     let context = &kept.call.context;
@@ -146,7 +147,7 @@ pub fn spans_of(node: &Node, call: &EndedCall, silent: &[u64]) -> Vec<Span> {
         }
     });
 
-    let replicate = |peer: u64, began, ended| {
+    let replicate = |peer: NodeId, began, ended| {
         let attributes = vec![("peer", name_of(node, peer))];
         Span { kind: SpanKind::Client, attributes, ..below_commit.span("replicate", began, ended) }
     };

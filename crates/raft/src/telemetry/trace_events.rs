@@ -6,6 +6,7 @@
 
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::Instant;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::EntryId;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub enum TraceEventKind {
     Sync,
     /// Sent entries to this peer, which has made them durable and responded.
     Replicate {
-        peer: u64,
+        peer: NodeId,
     },
     /// Learned that the entries are committed. This event has no duration.
     Commit,
@@ -121,12 +122,12 @@ mod tests {
         write(id(1, 4), 100);
         write(id(1, 9), 110);
         write(id(1, 12), 120);
-        buffer.note(Some(id(1, 12)), [(TraceEventKind::Replicate { peer: 2 }, at(121), at(125))]);
+        buffer.note(Some(id(1, 12)), [(TraceEventKind::Replicate { peer: NodeId(2) }, at(121), at(125))]);
         let found = |index| {
             let events = buffer.events_of(id(1, index), at(100));
             events.into_iter().map(|event| (event.action, event.began)).collect::<Vec<_>>()
         };
-        let sent = (TraceEventKind::Replicate { peer: 2 }, at(121));
+        let sent = (TraceEventKind::Replicate { peer: NodeId(2) }, at(121));
         assert_eq!(found(5), [sent, (TraceEventKind::Write, at(110))]);
         assert_eq!(found(9), [sent, (TraceEventKind::Write, at(110))]);
         assert_eq!(found(10), [sent, (TraceEventKind::Write, at(120))]);

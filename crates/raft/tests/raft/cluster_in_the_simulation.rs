@@ -4,12 +4,11 @@
 use bytes::Bytes;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
-use madsim::task::NodeId;
 use seedlog_broker::{Broker, Partition};
 use seedlog_log::values;
 use seedlog_raft::{ChangeError, Node, NodeConfig, NotReadyReason, Peer, ProposeError, Role};
 use seedlog_runtime::disk::{Disk as _, OpenMode, SimDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::rpc::{Listener, Services};
 use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_stalled_disk, set_versions};
 use seedlog_runtime::{clock, select};
@@ -28,7 +27,7 @@ fn address(node_id: u64) -> String {
 
 #[derive(Clone)]
 struct Machine {
-    id: NodeId,
+    id: madsim::task::NodeId,
     disk: SimDisk,
     running: Arc<Mutex<Option<Node>>>,
 }
@@ -102,7 +101,7 @@ impl Machine {
 
 async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
     let listener = Listener::bind(address(node_id)).await.unwrap();
-    let mut config = NodeConfig::new(node_id, ClusterId(7), address(node_id));
+    let mut config = NodeConfig::new(NodeId(node_id), ClusterId(7), address(node_id));
     config.bootstrap = node_id == 1;
     // Node 4 is node 3 with a new disk.
     config.node_name = format!("node-{}", node_id.min(NODES));
@@ -123,9 +122,9 @@ async fn cluster() -> Vec<Machine> {
     let grown = host.spawn(async move {
         for node_id in 2..=NODES {
             let peer = Peer { name: format!("node-{node_id}"), rpc_addr: address(node_id), ..Peer::default() };
-            first.membership().add_learner(node_id, peer).await.unwrap();
+            first.membership().add_learner(NodeId(node_id), peer).await.unwrap();
         }
-        first.membership().change_voters(BTreeSet::from_iter(1..=NODES), BTreeSet::new()).await.unwrap();
+        first.membership().change_voters(BTreeSet::from_iter((1..=NODES).map(NodeId)), BTreeSet::new()).await.unwrap();
     });
     grown.await.unwrap();
     machines
@@ -210,7 +209,7 @@ async fn a_leader_that_cannot_commit_takes_a_limited_backlog_although_its_caller
     let node = cut.node().await;
     NetSim::current().clog_node(cut.id);
     let proposing = Handle::current().get_node(cut.id).unwrap().spawn(async move {
-        let fitting = (NodeConfig::new(1, ClusterId(7), "").in_flight_bytes_max >> 20) / 8 * 7;
+        let fitting = (NodeConfig::new(NodeId(1), ClusterId(7), "").in_flight_bytes_max >> 20) / 8 * 7;
         let mut taken = 0;
         while taken <= fitting
             && Partition::of_default_topic(&node).propose(vec![Bytes::from(vec![0; 1 << 20])]).await.is_ok()
@@ -261,10 +260,10 @@ async fn a_removed_node_hears_no_more_and_a_leader_can_be_chosen() {
     let gone = ((leads + 2) % 3) as u64 + 1;
     let node = machines[leads].node().await;
     let host = Handle::current().get_node(machines[leads].id).unwrap();
-    host.spawn(async move { node.membership().remove_member(gone).await.unwrap() }).await.unwrap();
+    host.spawn(async move { node.membership().remove_member(NodeId(gone)).await.unwrap() }).await.unwrap();
     let members = machines[to].node().await.monitor().status().members;
     assert_eq!(members.len(), 2, "{members:?}");
-    assert!(members.iter().all(|member| member.node_id != gone && member.voter) && me != gone);
+    assert!(members.iter().all(|member| member.node_id != NodeId(gone) && member.voter) && me != NodeId(gone));
     machines[to].produce("after").await;
 }
 
@@ -285,12 +284,12 @@ async fn a_failed_transfer_names_the_winner_even_if_that_is_the_old_leader() {
             NetSim::current().clog_node(target_machine);
         };
         let membership = node.membership();
-        tokio::join!(membership.transfer_leader(Some(target as u64 + 1)), cut_off_target).0
+        tokio::join!(membership.transfer_leader(Some(NodeId(target as u64 + 1))), cut_off_target).0
     });
 
     let result = transfer.await.unwrap();
     let winner = leader(&machines).await as u64 + 1;
-    assert!(matches!(result, Err(ChangeError::OtherLeads { leader }) if leader == winner), "{result:?}");
+    assert!(matches!(result, Err(ChangeError::OtherLeads { leader }) if leader == NodeId(winner)), "{result:?}");
 }
 
 #[tokio::test]
@@ -302,11 +301,11 @@ async fn a_removed_leader_makes_no_further_change() {
     let me = leads as u64 + 1;
     let other = ((leads + 1) % 3) as u64 + 1;
     let changed = host.spawn(async move {
-        node.membership().remove_member(me).await.unwrap();
+        node.membership().remove_member(NodeId(me)).await.unwrap();
         // The first call comes while openraft still lets this node lead, the second one long after that.
         (
-            node.membership().remove_member(other).await,
-            node.membership().remove_member(other).await,
+            node.membership().remove_member(NodeId(other)).await,
+            node.membership().remove_member(NodeId(other)).await,
             node.monitor().status().leader_id,
         )
     });
@@ -327,7 +326,7 @@ async fn a_new_leader_makes_a_change_although_the_last_one_is_not_committed_yet(
     let stays = (leads + 2) % 3;
     let left = host.spawn(async move {
         // The last entry of this change is in the leader's log, and no other node has it yet.
-        let removal = node.membership().remove_member(gone);
+        let removal = node.membership().remove_member(NodeId(gone));
         let appended = async {
             let mut changes = node.membership().changes();
             while node.monitor().status().members.len() > 2 {
@@ -356,7 +355,7 @@ async fn a_voter_is_removed_only_if_the_others_can_go_on_without_it() {
     machines[dead].kill();
     let remove = |at: usize| {
         let node = node.clone();
-        host.spawn(async move { node.membership().remove_member(at as u64 + 1).await })
+        host.spawn(async move { node.membership().remove_member(NodeId(at as u64 + 1)).await })
     };
     let refused = remove(other).await.unwrap().unwrap_err();
     assert!(matches!(refused, ChangeError::NoLiveMajority { alive: 1, voters: 2, .. }), "{refused}");
@@ -374,7 +373,7 @@ async fn a_follower_that_acknowledges_only_heartbeats_does_not_count_for_a_remov
 
     let node = machines[0].node().await;
     let host = Handle::current().get_node(machines[0].id).unwrap();
-    let result = host.spawn(async move { node.membership().remove_member(3).await }).await.unwrap();
+    let result = host.spawn(async move { node.membership().remove_member(NodeId(3)).await }).await.unwrap();
     assert!(matches!(result, Err(ChangeError::NoLiveMajority { alive: 1, voters: 2, .. })), "{result:?}");
     machines[0].produce("the cluster continues").await;
 }
@@ -398,9 +397,9 @@ async fn one_of_two_voters_is_not_removed_without_its_knowledge() {
     let node = machines[0].node().await;
     let second = machines[1].id;
     let removal = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
-        node.membership().remove_member(3).await.unwrap();
+        node.membership().remove_member(NodeId(3)).await.unwrap();
         NetSim::current().clog_node(second);
-        node.membership().remove_member(2).await
+        node.membership().remove_member(NodeId(2)).await
     });
 
     let result = removal.await.unwrap();
@@ -416,13 +415,13 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
     let new = Machine::build(4).node().await;
     let replaced = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
         let peer = Peer { name: "node-3".into(), rpc_addr: address(4), ..Peer::default() };
-        first.membership().add_learner(4, peer).await.unwrap();
+        first.membership().add_learner(NodeId(4), peer).await.unwrap();
         let is_connecting = || new.monitor().why_not_ready() == Some(NotReadyReason::Connecting);
         while !new.membership().is_committed_member() || is_connecting() {
             clock::sleep(Duration::from_millis(10)).await;
         }
         assert_eq!(new.monitor().why_not_ready(), Some(NotReadyReason::NotVotingYet));
-        first.membership().replace_member(3, 4, None).await.unwrap();
+        first.membership().replace_member(NodeId(3), NodeId(4), None).await.unwrap();
         new.monitor().ready().await.unwrap();
     });
     replaced.await.unwrap();
@@ -438,7 +437,7 @@ async fn ending_an_old_membership_change_does_not_disturb_a_running_one() {
     let gone = ((leads + 1) % 3) as u64 + 1;
     let removed = host.spawn(async move {
         let mut begun = 0;
-        let removal = node.membership().remove_member(gone);
+        let removal = node.membership().remove_member(NodeId(gone));
         let ending = async {
             let mut changes = node.membership().changes();
             loop {
@@ -667,7 +666,7 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
     let hurt_id = ((leads + 1) % 3) as u64 + 1;
     let transfer = |to: Option<u64>| {
         let node = node.clone();
-        host.spawn(async move { node.membership().transfer_leader(to).await })
+        host.spawn(async move { node.membership().transfer_leader(to.map(NodeId)).await })
     };
     // Without this call, the node cannot end its recovery.
     set_versions(WithoutCall { path_end: "/Forward", address: address(leads as u64 + 1), ..WithoutCall::default() });
@@ -681,7 +680,7 @@ async fn a_voter_that_is_down_or_lost_the_end_of_its_log_does_not_get_the_leader
         }
         match transfer(Some(hurt_id)).await.unwrap() {
             Err(ChangeError::CannotLead { node_id, name, reason }) => {
-                assert_eq!((node_id, name), (hurt_id, format!("node-{hurt_id}")));
+                assert_eq!((node_id, name), (NodeId(hurt_id), format!("node-{hurt_id}")));
                 assert!(reason.contains(wanted), "{reason}");
             }
             other => panic!("{other:?}"),

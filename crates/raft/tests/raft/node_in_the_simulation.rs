@@ -10,7 +10,7 @@ use seedlog_raft::{Node, NodeConfig, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::disk::sim::{Fault, FaultKind};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::sim::{CrashTiming, Skew, crash_at_step, keyed_rng, set_skew};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 fn config() -> NodeConfig {
-    let mut config = NodeConfig::new(1, ClusterId(7), "10.0.0.1:8400");
+    let mut config = NodeConfig::new(NodeId(1), ClusterId(7), "10.0.0.1:8400");
     config.log.segment_bytes_max = 2048;
     config.log.index_rows_max = 16;
     // Few entries stay in memory, so that the node reads applied entries from the disk.

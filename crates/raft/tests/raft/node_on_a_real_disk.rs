@@ -6,13 +6,13 @@ use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{ChangeError, Node, NodeConfig, ProposeError, ReadError, Role, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk, OpenMode, RealDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 fn config() -> NodeConfig {
-    let mut config = NodeConfig::new(1, ClusterId(7), "127.0.0.1:8400");
+    let mut config = NodeConfig::new(NodeId(1), ClusterId(7), "127.0.0.1:8400");
     // Small segments, so that a trim can free some.
     config.log.segment_bytes_max = 2048;
     config.log.index_rows_max = 16;
@@ -173,8 +173,8 @@ fn refused_changes_of_the_membership_do_not_hang_the_node() {
             let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
             let change = async |node: Node| {
                 for _ in 0..5_000 {
-                    let refused = node.membership().remove_member(9).await;
-                    assert!(matches!(refused, Err(ChangeError::NoMember { node_id: 9 })), "{refused:?}");
+                    let refused = node.membership().remove_member(NodeId(9)).await;
+                    assert!(matches!(refused, Err(ChangeError::NoMember { node_id: NodeId(9) })), "{refused:?}");
                 }
             };
             let changes = [(); 3].map(|()| seedlog_runtime::spawn(change(node.clone())));
@@ -288,7 +288,7 @@ async fn a_lone_voter_leads_soon_after_its_start() {
         let started = clock::timeout(heartbeat, start(dir.path(), NodeConfig { heartbeat, ..config() })).await;
         let node = started.expect("it waits for an election");
         let status = node.monitor().status();
-        assert_eq!((status.role, status.leader_id, status.members.len()), (Role::Leader, Some(1), 1));
+        assert_eq!((status.role, status.leader_id, status.members.len()), (Role::Leader, Some(NodeId(1)), 1));
         node.shutdown().await;
     }
 }

@@ -4,7 +4,7 @@
 use seedlog_broker::{Broker, Partition};
 use seedlog_raft::{Node, NodeConfig, NotReadyReason, ProposeError};
 use seedlog_runtime::disk::{Disk, File, Lock, Map, OpenMode, RealDisk};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::{ResourceOwner, blocking, clock};
 use std::io;
 use std::path::Path;
@@ -113,7 +113,7 @@ async fn stall(operations: &Arc<RwLock<()>>) -> std::sync::mpsc::Sender<()> {
 }
 
 async fn start(dir: &Path, disk: &SlowDisk, segment_bytes_max: u64) -> Node {
-    let mut config = NodeConfig::new(1, ClusterId(7), "127.0.0.1:8400");
+    let mut config = NodeConfig::new(NodeId(1), ClusterId(7), "127.0.0.1:8400");
     config.log.segment_bytes_max = segment_bytes_max;
     config.log.prewrite_bytes = 0;
     let node = Node::start(Arc::new(disk.clone()), dir.join("raft/0"), config).await.unwrap();
@@ -192,7 +192,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
         in_flight_bytes_max: 10_000,
         leader_wait_max: wait_max,
         response_timeout: wait_max,
-        ..NodeConfig::new(1, ClusterId(7), "127.0.0.1:8400")
+        ..NodeConfig::new(NodeId(1), ClusterId(7), "127.0.0.1:8400")
     };
     let node = Node::start(Arc::new(disk.clone()), dir.path().join("raft/0"), config).await.unwrap();
     Broker::start(node.clone());

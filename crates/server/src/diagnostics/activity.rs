@@ -6,6 +6,7 @@ use crate::stopping::StopSignal;
 use crate::usage::traffic::TrafficMetrics;
 use seedlog_api::raft_v1::TrafficResponse as Counters;
 use seedlog_raft::Monitor;
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{Mutex, clock};
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
@@ -68,7 +69,7 @@ struct Traffic {
 struct Sample {
     /// `None` if the node's state was not current.
     appended_records: Option<u64>,
-    by_node: BTreeMap<u64, Counters>,
+    by_node: BTreeMap<NodeId, Counters>,
 }
 
 /// The counters of one node at the start and at the end of a step.
@@ -107,8 +108,8 @@ fn counters_of(traffic: &TrafficMetrics) -> Counters {
 impl Sample {
     /// Returns the step from `before` to this sample. It includes the nodes that are in both. `bounds` has the upper
     /// bound of each latency bucket, in seconds.
-    fn since(&self, before: &Sample, this_node: u64, bounds: &[f64], at_ms: u64) -> ActivityStep {
-        let interval = |id: &u64| Some(Interval { before: before.by_node.get(id)?, after: self.by_node.get(id)? });
+    fn since(&self, before: &Sample, this_node: NodeId, bounds: &[f64], at_ms: u64) -> ActivityStep {
+        let interval = |id: &NodeId| Some(Interval { before: before.by_node.get(id)?, after: self.by_node.get(id)? });
         let all: Vec<_> = self.by_node.keys().filter_map(interval).collect();
         let appended = self.appended_records.zip(before.appended_records);
         ActivityStep {
@@ -174,12 +175,12 @@ mod tests {
         let counters = |count| Counters { produced_records: count, ack_buckets: vec![count, 0], ..Counters::default() };
         Sample {
             appended_records,
-            by_node: produced_by_node.iter().map(|(id, count)| (*id, counters(*count))).collect(),
+            by_node: produced_by_node.iter().map(|(id, count)| (NodeId(*id), counters(*count))).collect(),
         }
     }
 
     fn step(before: &Sample, after: &Sample) -> ActivityStep {
-        after.since(before, 1, &[0.001, f64::INFINITY], 7)
+        after.since(before, NodeId(1), &[0.001, f64::INFINITY], 7)
     }
 
     #[test]

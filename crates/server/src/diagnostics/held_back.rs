@@ -23,7 +23,7 @@ pub fn held_back(service: &Service) -> Option<HeldBack> {
     let (what, remedy) = match held.obstacle {
         CleanerObstacle::Member { node_id } => {
             let name = service.monitor().status().members.into_iter().find(|it| it.node_id == node_id)?.name;
-            let what = format!("relocation and compaction are waiting for {name} ({node_id:016x}) to catch up");
+            let what = format!("relocation and compaction are waiting for {name} ({node_id}) to catch up");
             let advice = "wait; they resume when the node has caught up or proves too slow, or when space runs low";
             return Some(without_topics(what, advice));
         }

@@ -1,7 +1,6 @@
 //! The hint `seedlog-leader: ID@HOST:PORT` in the metadata of a follower's response, so that the client can send its
 //! next write to the leader directly. The hint may be outdated.
 
-use crate::ids::format_node_id;
 use crate::service::Service;
 use prost::Message;
 use seedlog_api::{ApiError, LEADER};
@@ -22,7 +21,7 @@ fn hint(service: &Service) -> Option<MetadataValue<Ascii>> {
         }
     };
     // If the address is not valid in a header, the response has no hint.
-    MetadataValue::try_from(format!("{}@{}", format_node_id(leader.node_id), rpc_addr)).ok()
+    MetadataValue::try_from(format!("{}@{}", leader.node_id, rpc_addr)).ok()
 }
 
 /// Converts the result of a handler to a gRPC response or status, and attaches the hint to either.

@@ -1,11 +1,11 @@
 //! The nodes as Kafka clients see them. The Raft leader leads all partitions, and the voters are their replicas.
 
-use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::v1::{Liveness, Server};
 use seedlog_kafka::messages::Broker;
 use seedlog_raft::{Member, broker_id};
 use seedlog_runtime::host_port::HostPort;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::FeatureLevel;
 
 /// The brokers that a response presents to one caller.
@@ -34,13 +34,13 @@ impl Brokers {
         };
 
         // If the leader is unknown, or has no address for this caller, this node presents itself as the leader.
-        let has_address = |id: &u64| status.members.iter().any(|it| it.node_id == *id && broker_of(it).is_some());
+        let has_address = |id: &NodeId| status.members.iter().any(|it| it.node_id == *id && broker_of(it).is_some());
         let leader = status.leader_id.filter(|id| is_authorized && has_address(id)).unwrap_or(status.node_id);
 
         let is_gone = |it: &Server| it.gossip.as_ref().is_some_and(|gossip| gossip.liveness() != Liveness::Alive);
         let is_listed = |member: &&Member| {
             [leader, status.node_id].contains(&member.node_id)
-                || (is_authorized && !gossip.iter().any(|it| it.id == format_node_id(member.node_id) && is_gone(it)))
+                || (is_authorized && !gossip.iter().any(|it| it.id == member.node_id.to_string() && is_gone(it)))
         };
 
         let mut voters: Vec<i32> =

@@ -16,6 +16,7 @@ use crate::service::Service;
 use seedlog_raft::{NotReadyReason, broker_id};
 use seedlog_runtime::buggify;
 use seedlog_runtime::clock::{self, Instant};
+use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::memory::Charge;
 use seedlog_state::topics::{PartitionId, PartitionState};
 use std::collections::BTreeMap;
@@ -130,7 +131,7 @@ impl ReadRoute {
             return ReadRoute::ToLeader { is_far_behind: backlog_bytes >= BACKLOG_BYTES_MIN };
         }
 
-        let followers = |ids: Vec<u64>| Followers {
+        let followers = |ids: Vec<NodeId>| Followers {
             ids: ids.into_iter().map(broker_id).collect(),
             brokers: Brokers::for_caller(service, true),
         };

@@ -1,15 +1,15 @@
 //! Metrics about the cluster as this node sees it: its Raft state, the progress of its peers, and gossip.
 
 use super::page::MetricsPage;
-use crate::ids::format_node_id;
 use crate::service::{GossipView, Service};
 use seedlog_api::v1::Liveness;
 use seedlog_raft::{Member, Role, Status};
+use seedlog_runtime::ids::NodeId;
 
 pub fn add(page: &mut MetricsPage, service: &Service) {
     let node = service.monitor();
     let status = node.status();
-    let node_id = format_node_id(status.node_id);
+    let node_id = status.node_id.to_string();
     let cluster_id = service.cluster_id().to_string();
     page.info("node", "The ids of this node and its cluster", ["node_id", "cluster_id"], [node_id, cluster_id]);
     add_position(page, &status);
@@ -45,7 +45,7 @@ fn add_position(page: &mut MetricsPage, status: &Status) {
     page.counter("appended_records", help, status.appended_records);
 }
 
-fn add_peers(page: &mut MetricsPage, status: &Status, is_reachable: impl Fn(u64) -> bool) {
+fn add_peers(page: &mut MetricsPage, status: &Status, is_reachable: impl Fn(NodeId) -> bool) {
     let is_leader = status.role == Role::Leader;
     let peers = || status.members.iter().filter(|member| is_leader && member.node_id != status.node_id);
     let end = status.last_index.map_or(0, |last| last + 1);
@@ -60,7 +60,7 @@ fn add_peers(page: &mut MetricsPage, status: &Status, is_reachable: impl Fn(u64)
 /// The member's name, or its id if it has no unique name.
 fn peer_label(member: &Member, status: &Status) -> String {
     let is_unique = status.members.iter().filter(|other| other.name == member.name).count() == 1;
-    if is_unique && !member.name.is_empty() { member.name.clone() } else { format_node_id(member.node_id) }
+    if is_unique && !member.name.is_empty() { member.name.clone() } else { member.node_id.to_string() }
 }
 
 /// These metrics have values only if the node gossips.

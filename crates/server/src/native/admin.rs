@@ -1,7 +1,6 @@
 //! The calls of `log.v1.AdminService` that change the cluster: its members, its leader and its feature level.
 
 use super::servers;
-use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -9,6 +8,7 @@ use seedlog_api::v1::{
     ReplaceServerRequest, ReplaceServerResponse, Server, TransferLeaderRequest, TransferLeaderResponse,
 };
 use seedlog_raft::Peer;
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::FeatureLevel;
 
 /// Removes a node from the membership.
@@ -53,7 +53,7 @@ pub async fn transfer_leader(
     membership.transfer_leader(to).await.map_err(|error| service.membership_error(error, to))?;
     // If the request named no node, this node learns the new leader only when that leader contacts it.
     let leader = to.or_else(|| service.monitor().status().leader_id.filter(|now| Some(*now) != before));
-    Ok(TransferLeaderResponse { id: leader.map(format_node_id).unwrap_or_default() })
+    Ok(TransferLeaderResponse { id: leader.map(|id| id.to_string()).unwrap_or_default() })
 }
 
 /// Replaces a member by another node.
@@ -75,8 +75,8 @@ pub async fn replace_server(
 
 /// Looks up a replacement node in gossip, checks that it is alive and belongs to this cluster, and returns its
 /// address. Returns `None` if it is already a member.
-fn address_to_add(service: &Service, node_id: u64) -> Result<Option<Peer>, ApiError> {
-    let id = format_node_id(node_id);
+fn address_to_add(service: &Service, node_id: NodeId) -> Result<Option<Peer>, ApiError> {
+    let id = node_id.to_string();
     let known = service.gossip_servers().into_iter().find(|known| known.id == id);
     let is_member = service.monitor().status().members.iter().any(|member| member.node_id == node_id);
     let refused = |what: String| ApiError::ChangeRefused { what: format!("node {id} {what}") };

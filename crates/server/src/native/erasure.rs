@@ -2,7 +2,6 @@
 
 use crate::diagnostics::erasure::erasure_obstacle;
 use crate::error::malformed;
-use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
@@ -45,7 +44,7 @@ pub async fn get_erasure(service: &Service, _: GetErasureRequest) -> Result<GetE
     if let Some(end_index) = erasures.running.map(|running| running.deletions.end_index) {
         for (member, log) in monitor.member_logs(end_index).await {
             if log.is_none_or(|log| log.start.first_index < end_index) {
-                let id = format_node_id(member.node_id);
+                let id = member.node_id.to_string();
                 let remaining_bytes = log.map(|log| log.bytes_before);
                 unerased_members.push(UnerasedMember { id, name: member.name, remaining_bytes });
             }

@@ -3,13 +3,12 @@
 use crate::diagnostics::erasure::overdue_erasure;
 use crate::diagnostics::held_back::held_back;
 use crate::diagnostics::{Diagnostics, compaction, findings};
-use crate::ids::format_node_id;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{AccessControl, GetServersResponse, Role, Server};
 use seedlog_auth::Acl;
 use seedlog_raft::{NotReadyReason, Status, SyncLatency};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::memory::Budget;
 use std::time::Duration;
 
@@ -52,7 +51,7 @@ pub fn known_servers(service: &Service, diagnostics: &Diagnostics) -> GetServers
     let disk_free_bytes = service.monitor().disk_free_bytes();
     let heartbeat_min = service.monitor().sync_latency().recommended_heartbeat().unwrap_or_default();
     for server in &mut servers {
-        if server.id == format_node_id(status.node_id) {
+        if server.id == status.node_id.to_string() {
             server.disk_free_bytes = disk_free_bytes;
             server.problems = findings::problems(service.monitor());
             server.problems.extend(diagnostics.program.as_ref().and_then(|program| program.damaged_file()));
@@ -84,7 +83,7 @@ pub fn known_servers(service: &Service, diagnostics: &Diagnostics) -> GetServers
     let is_listed = |known: &Server| servers.iter().any(|server| server.id == known.id);
     let mut non_members: Vec<Server> = gossip.into_iter().filter(|known| !is_listed(known)).collect();
     if let Some(NotReadyReason::Removed { node_id }) = why_not_ready
-        && let Some(at) = servers.iter().position(|server| server.id == format_node_id(node_id))
+        && let Some(at) = servers.iter().position(|server| server.id == node_id.to_string())
     {
         // The node may not have received the entry that removed it.
         non_members.insert(0, Server { role: Role::Unspecified.into(), is_leader: false, ..servers.remove(at) });
@@ -114,14 +113,14 @@ pub fn only_this_server(service: &Service) -> GetServersResponse {
 }
 
 /// # Errors
-/// If `id` does not have the form of [`format_node_id`]. Capital letters are accepted.
-pub fn parse_node_id(id: &str) -> Result<u64, ApiError> {
+/// If `id` does not have 16 hex digits. Capital letters are accepted.
+pub fn parse_node_id(id: &str) -> Result<NodeId, ApiError> {
     let digits = id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let node_id = u64::from_str_radix(id, 16).ok().filter(|_| digits);
+    let node_id = id.parse().ok().filter(|_| digits);
     // The id is truncated because the error message quotes it.
     match node_id.ok_or_else(|| ApiError::BadServerId { id: id.chars().take(64).collect() })? {
         // No node has the id 0: between peers it means "none".
-        0 => Err(ApiError::UnknownServer { id: id.to_owned() }),
+        NodeId(0) => Err(ApiError::UnknownServer { id: id.to_owned() }),
         node_id => Ok(node_id),
     }
 }
@@ -129,9 +128,9 @@ pub fn parse_node_id(id: &str) -> Result<u64, ApiError> {
 /// Lists the applied membership. This node is always included, without a role if it is not a member yet. Counts and
 /// indexes are set only for this node, since it does not know those of the others.
 fn servers(status: &Status, cluster_id: ClusterId, rpc_addr: &str) -> Vec<Server> {
-    let listed = |node_id: u64, name: &str, rpc_addr: &str, role: Role| {
+    let listed = |node_id: NodeId, name: &str, rpc_addr: &str, role: Role| {
         let server = Server {
-            id: format_node_id(node_id),
+            id: node_id.to_string(),
             name: name.to_owned(),
             rpc_addr: rpc_addr.to_owned(),
             is_leader: role == Role::Leader,
@@ -182,7 +181,7 @@ mod tests {
 
     fn all(leader_id: Option<u64>, members: &[(u64, bool)]) -> Vec<Server> {
         let members = members.iter().map(|(node_id, voter)| Member {
-            node_id: *node_id,
+            node_id: NodeId(*node_id),
             name: format!("name-{node_id}"),
             rpc_addr: format!("member-{node_id}:1"),
             voter: *voter,
@@ -191,9 +190,9 @@ mod tests {
             matched_index: (leader_id == Some(2) && *node_id != 2).then_some(8),
         });
         let status = Status {
-            node_id: 2,
+            node_id: NodeId(2),
             role: seedlog_raft::Role::Learner,
-            leader_id,
+            leader_id: leader_id.map(NodeId),
             term: 7,
             last_index: Some(9),
             committed_index: None,
@@ -210,7 +209,7 @@ mod tests {
 
     fn listed(leader_id: Option<u64>, members: &[(u64, bool)]) -> Vec<(u64, Role, bool)> {
         let servers = all(leader_id, members);
-        servers.iter().map(|server| (parse_node_id(&server.id).unwrap(), server.role(), server.term == 7)).collect()
+        servers.iter().map(|server| (parse_node_id(&server.id).unwrap().0, server.role(), server.term == 7)).collect()
     }
 
     #[test]
@@ -225,10 +224,10 @@ mod tests {
 
     #[test]
     fn an_id_is_sixteen_hex_digits_and_whatever_else_is_told_so() {
-        for node_id in [1, 0xc0ffee, u64::MAX] {
-            assert_eq!(parse_node_id(&format_node_id(node_id)), Ok(node_id));
+        for node_id in [1, 0xc0ffee, u64::MAX].map(NodeId) {
+            assert_eq!(parse_node_id(&node_id.to_string()), Ok(node_id));
         }
-        assert_eq!(parse_node_id("00C0FFEE00C0FFEE"), Ok(0x00c0_ffee_00c0_ffee));
+        assert_eq!(parse_node_id("00C0FFEE00C0FFEE"), Ok(NodeId(0x00c0_ffee_00c0_ffee)));
         for id in ["", "1", "node-1", "+000000000000001", "000000000000000g", "00000000000000001", " 00000000000000a"] {
             assert_eq!(parse_node_id(id), Err(ApiError::BadServerId { id: id.to_owned() }));
         }

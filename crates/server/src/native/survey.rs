@@ -4,7 +4,6 @@
 use super::clients::own_clients;
 use super::servers::{known_servers, use_callers_addrs};
 use crate::diagnostics::Diagnostics;
-use crate::ids::format_node_id;
 use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;
@@ -37,7 +36,7 @@ pub async fn survey_servers(
     for (member, report) in peer_reports {
         match report {
             PeerReport::Given(report) => survey.reports.push(report),
-            PeerReport::Outdated => survey.outdated_ids.push(format_node_id(member.node_id)),
+            PeerReport::Outdated => survey.outdated_ids.push(member.node_id.to_string()),
             PeerReport::Missing => {}
         }
     }

@@ -6,6 +6,7 @@ use crate::error::{from_change_error, from_propose_error, from_read_error};
 use seedlog_api::ApiError;
 use seedlog_broker::TrimError;
 use seedlog_raft::{ChangeError, ProposeError, ReadError};
+use seedlog_runtime::ids::NodeId;
 use std::ops::Range;
 
 impl Service {
@@ -56,7 +57,7 @@ impl Service {
     /// Translates the error of a membership change, a leader transfer or a change of the feature level.
     ///
     /// `asked` is the node that the request named.
-    pub(crate) fn membership_error(&self, error: ChangeError, asked: Option<u64>) -> ApiError {
+    pub(crate) fn membership_error(&self, error: ChangeError, asked: Option<NodeId>) -> ApiError {
         let status = self.monitor().status();
         let is_member = |node_id| status.members.iter().any(|member| member.node_id == node_id);
         self.with_unready_reason(from_change_error(error, asked, is_member))

@@ -22,7 +22,7 @@ pub fn describe_owner(owner: &Owner, state: &State, acl: Option<&Acl>) -> String
 pub fn describe_resource_owner(owner: &ResourceOwner) -> String {
     match owner {
         ResourceOwner::Principal(subject) => describe_identity(&Identity::new(subject)),
-        ResourceOwner::Follower { node_id } => format!("the clients of node {node_id:016x}"),
+        ResourceOwner::Follower { node_id } => format!("the clients of node {node_id}"),
         ResourceOwner::ThisNode | ResourceOwner::Anonymous { .. } => owner.to_string(),
     }
 }

@@ -140,7 +140,7 @@ fn print_ready(agent: &Agent, data_dir: &Path, node_name: &str, format: Output) 
             "http_addr": agent.http_addr().map(|addr| addr.to_string()),
             "data_dir": data_dir.display().to_string(),
             "node_name": node_name,
-            "node_id": format!("{node_id:016x}"),
+            "node_id": node_id.to_string(),
             "cluster_id": cluster_id.to_string(),
             "pid": std::process::id(),
         });

@@ -106,7 +106,7 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
     let as_json = json!({
         "data_dir": dir.display().to_string(),
         "cluster_id": founded.cluster_id.to_string(),
-        "node_id": format!("{:016x}", founded.node_id),
+        "node_id": founded.node_id.to_string(),
         "old_cluster_id": old,
         "topics": report::topics_json(&topics),
         "lacking": report::offsets_json(&lacking),

@@ -122,8 +122,7 @@ fn advice(given: &str, members: &[NodeStatus], working: &BTreeMap<&str, &str>) -
 
 /// Finds the node behind a broker id. Returns `None` if the broker stands for several nodes behind one address.
 fn member_of<'a>(broker: &Broker, members: &'a [NodeStatus]) -> Option<&'a NodeStatus> {
-    let is_it =
-        |member: &&NodeStatus| u64::from_str_radix(&member.listed.id, 16).is_ok_and(|id| broker_id(id) == broker.id);
+    let is_it = |member: &&NodeStatus| member.listed.id.parse().is_ok_and(|id| broker_id(id) == broker.id);
     members.iter().find(is_it).or(members.first().filter(|_| members.len() == 1))
 }
 

@@ -23,7 +23,7 @@ fn a_node_rejoins_at_its_address_and_at_another_whether_or_not_it_was_declared_d
         clock::sleep(15 * SECOND).await;
         for id in [1, 2, 3, 5] {
             let members = world.members(id);
-            let known = members.get(4).unwrap();
+            let known = members.get(NodeId(4)).unwrap();
             assert!(known.is_alive() && known.member.gossip_addr == address(44).parse().unwrap(), "{known:?}");
         }
         assert_eq!(world.seen(" dead ").len(), deaths);
@@ -159,7 +159,7 @@ fn nodes_that_exchange_their_addresses_one_by_one_keep_their_places() {
         world.run_again(three, 2, 3, &[address(1)]).await;
         world.all_see_all(5 * SECOND).await;
         for id in [1, 4, 5] {
-            assert_eq!(world.members(id).get(2).unwrap().member.gossip_addr, address(3).parse().unwrap());
+            assert_eq!(world.members(id).get(NodeId(2)).unwrap().member.gossip_addr, address(3).parse().unwrap());
         }
         world
     });

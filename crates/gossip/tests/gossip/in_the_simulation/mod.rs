@@ -12,7 +12,7 @@ use madsim::runtime::{Handle, NodeHandle, Runtime};
 use madsim::task::NodeId;
 use rand::RngExt;
 use seedlog_gossip::{Config, Gossip, KEY_BYTES, Keys, Member, Members, State, nonce_of};
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::sim::{Skew, keyed_rng, observe_datagrams, set_seed, set_skew, set_udp_duplication};
 use seedlog_runtime::udp::Socket;
 use seedlog_runtime::{clock, watch};
@@ -72,7 +72,7 @@ fn address(ip: u64) -> String {
 }
 
 fn state(members: &Members, node_id: u64) -> &'static str {
-    match members.get(node_id).map(|known| known.state) {
+    match members.get(NodeId(node_id)).map(|known| known.state) {
         None => "unknown",
         Some(State::Alive) => "alive",
         Some(State::Left { .. }) => "left",
@@ -81,7 +81,7 @@ fn state(members: &Members, node_id: u64) -> &'static str {
 }
 
 fn alive(members: &Members) -> Vec<u64> {
-    members.alive().iter().map(|member| member.node_id).collect()
+    members.alive().iter().map(|member| member.node_id.0).collect()
 }
 
 /// Records what a node sees while it runs.
@@ -91,7 +91,7 @@ async fn observe(node_id: u64, mut members: watch::Receiver<Arc<Members>>, trace
         let now = members.borrow_and_update().clone();
         assert_eq!(now.copy, None, "no test runs two processes with one id");
         for (other, known) in &now.others {
-            let is = (state(&now, *other), known.member.clone(), known.incarnation);
+            let is = (state(&now, other.0), known.member.clone(), known.incarnation);
             if before.insert(*other, is.clone()).as_ref() != Some(&is) {
                 let time = madsim::time::TimeHandle::current().elapsed();
                 let (state, member, incarnation) = is;
@@ -136,7 +136,7 @@ impl World {
 
     async fn run(&mut self, machine: NodeHandle, node_id: u64, ip: u64, join: &[String]) {
         let me = Member {
-            node_id,
+            node_id: NodeId(node_id),
             name: format!("node-{node_id}"),
             rpc_addr: format!("10.0.0.{ip}:8400"),
             gossip_addr: address(ip).parse().unwrap(),

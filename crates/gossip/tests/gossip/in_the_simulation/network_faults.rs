@@ -92,7 +92,9 @@ fn datagrams_that_arrive_twice_and_late_change_nothing() {
         world.kill(3);
         world.all_see(3, "dead", 12 * SECOND).await;
         assert_eq!(world.seen(" dead ").len(), 4);
-        assert!([2, 4, 5].iter().all(|id| world.members(*id).get(1).unwrap().member.cluster_id == ClusterId(7)));
+        assert!(
+            [2, 4, 5].iter().all(|id| world.members(*id).get(NodeId(1)).unwrap().member.cluster_id == ClusterId(7))
+        );
         world
     });
 }

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use prost::Message;
 use seedlog_api::raft_v1 as v1;
 use seedlog_log::Identity;
-use seedlog_runtime::ids::ClusterId;
+use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::rpc::MESSAGE_BYTES_MAX;
 use seedlog_state::entry::{EntryId, EntryKind};
 use seedlog_state::limits::GROUP_BYTES_MAX;
@@ -18,7 +18,7 @@ use seedlog_state::limits::GROUP_BYTES_MAX;
 const LAST: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
 
 fn route() -> Option<v1::Route> {
-    Some(wire::route(Identity { cluster_id: ClusterId(u128::MAX), node_id: u64::MAX }, u64::MAX))
+    Some(wire::route(Identity { cluster_id: ClusterId(u128::MAX), node_id: NodeId(u64::MAX) }, NodeId(u64::MAX)))
 }
 
 fn entry(payload: Bytes) -> Entry {
@@ -33,7 +33,7 @@ fn encoded_len(entries: Vec<Entry>) -> usize {
         ..v1::EntriesResponse::default()
     };
     let request = wire::encode_append_request(&AppendEntriesRequest {
-        vote: Vote::new_committed(u64::MAX, u64::MAX),
+        vote: Vote::new_committed(u64::MAX, NodeId(u64::MAX)),
         prev_log_id: Some(last),
         entries: entries.into_iter().map(|entry| types::from_log(entry).unwrap()).collect(),
         leader_commit: Some(last),

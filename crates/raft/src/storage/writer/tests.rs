@@ -7,6 +7,7 @@ use openraft::type_config::TypeConfigExt as _;
 use seedlog_runtime::Mutex;
 use seedlog_runtime::disk::sim::{Fault, FaultKind};
 use seedlog_runtime::disk::{Disk, SimDisk};
+use seedlog_runtime::ids::NodeId;
 use seedlog_state::entry::{EntryId, EntryKind};
 use std::path::Path;
 use tokio::sync::oneshot;
@@ -64,7 +65,7 @@ impl World {
 
     fn vote(&self) -> Flushed {
         let (done, result) = oneshot::channel();
-        self.ask(WriterRequest::Vote { vote: Vote::new(1, 1), done });
+        self.ask(WriterRequest::Vote { vote: Vote::new(1, NodeId(1)), done });
         Box::pin(async { result.await.expect("every request gets a response") })
     }
 

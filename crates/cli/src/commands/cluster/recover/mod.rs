@@ -77,7 +77,7 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
     let json_output = json!({
         "data_dir": to.display().to_string(),
         "cluster_id": founded.cluster_id.to_string(),
-        "node_id": format!("{:016x}", founded.node_id),
+        "node_id": founded.node_id.to_string(),
         "survivor": survivor.as_json(),
     });
     output::change(format, &json_output, &next_steps(&to, founded, &survivor))

@@ -78,7 +78,7 @@ impl SurvivingNode {
         let SurvivingNode { identity, stopped, end, .. } = self;
         json!({
             "cluster_id": identity.cluster_id.to_string(),
-            "node_id": format!("{:016x}", identity.node_id),
+            "node_id": identity.node_id.to_string(),
             "name": self.name_and_addr().0,
             "last_term": end.last.map(|last| last.term),
             "last_index": end.last.map(|last| last.index),
