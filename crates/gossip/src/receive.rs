@@ -242,7 +242,8 @@ pub mod tests {
             0 => return Packet::Hello { nonce: rng.random() }.encode(),
             1 => return Packet::HelloReply { nonce: rng.random_range(0..3), identity: any_identity(rng) }.encode(),
             2 => {
-                return Packet::NewerIncarnation { node_id: NodeId(ME), incarnation: rng.random_range(0..100) }.encode();
+                return Packet::NewerIncarnation { node_id: NodeId(ME), incarnation: rng.random_range(0..100) }
+                    .encode();
             }
             _ => {}
         }

@@ -9,7 +9,6 @@ mod network_faults;
 use madsim::net::NetSim;
 use madsim::plugin::simulator;
 use madsim::runtime::{Handle, NodeHandle, Runtime};
-use madsim::task::NodeId;
 use rand::RngExt;
 use seedlog_gossip::{Config, Gossip, KEY_BYTES, Keys, Member, Members, State, nonce_of};
 use seedlog_runtime::ids::{ClusterId, NodeId};
@@ -128,7 +127,7 @@ impl World {
     }
 
     /// Restarts a killed machine, perhaps as another node.
-    async fn run_again(&mut self, machine: NodeId, node_id: u64, ip: u64, join: &[String]) {
+    async fn run_again(&mut self, machine: madsim::task::NodeId, node_id: u64, ip: u64, join: &[String]) {
         Handle::current().restart(machine);
         let machine = Handle::current().get_node(machine).expect("it is there");
         self.run(machine, node_id, ip, join).await;
@@ -159,7 +158,7 @@ impl World {
         self.nodes.insert(node_id, Node { machine, gossip });
     }
 
-    fn kill(&mut self, node_id: u64) -> NodeId {
+    fn kill(&mut self, node_id: u64) -> madsim::task::NodeId {
         let node = self.nodes.remove(&node_id).expect("it runs");
         Handle::current().kill(node.machine.id());
         node.machine.id()
