@@ -3,26 +3,23 @@
 A real application stores the offset with its result, for example in the same database transaction.
 """
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer
 
-from common import GROUP_MEMBER, ORDERS, check_each_order_once, next_record, unique, write_all
+from common import GROUP_MEMBER, ORDERS, check_each_order_once, next_record, order_in, try_commit, write_all
 
-topic = unique("orders")
-write_all(topic, ORDERS)
+write_all("orders", ORDERS)
 
-invoices = []
-next_offsets = {}
-consumer = Consumer({**GROUP_MEMBER, "client.id": "billing", "group.id": unique("billing")})
-consumer.subscribe([topic])
+invoices: list[str] = []
+next_offsets: dict[int | None, int] = {}
+consumer = Consumer({**GROUP_MEMBER, "client.id": "billing", "group.id": "billing"})
+consumer.subscribe(["orders"])
 while ORDERS[-1] not in invoices:
     record = next_record(consumer)
-    if record.offset() >= next_offsets.get(record.partition(), 0):
-        invoices.append(record.value().decode())
-        next_offsets[record.partition()] = record.offset() + 1
-    try:
-        consumer.commit(record, asynchronous=False)
-    except KafkaException as error:
-        print(f"could not commit offset {record.offset()}: {error.args[0].str()}")
+    offset = record.offset() or 0
+    if offset >= next_offsets.get(record.partition(), 0):
+        invoices.append(order_in(record))
+        next_offsets[record.partition()] = offset + 1
+    try_commit(consumer, record)
 consumer.close()
 
 check_each_order_once(invoices)

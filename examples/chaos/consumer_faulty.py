@@ -3,23 +3,19 @@
 If the consumer loses its partition before it has committed, the group delivers the record again.
 """
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer
 
-from common import GROUP_MEMBER, ORDERS, check_each_order_once, next_record, unique, write_all
+from common import GROUP_MEMBER, ORDERS, check_each_order_once, next_record, order_in, try_commit, write_all
 
-topic = unique("orders")
-write_all(topic, ORDERS)
+write_all("orders", ORDERS)
 
-invoices = []
-consumer = Consumer({**GROUP_MEMBER, "client.id": "billing", "group.id": unique("billing")})
-consumer.subscribe([topic])
+invoices: list[str] = []
+consumer = Consumer({**GROUP_MEMBER, "client.id": "billing", "group.id": "billing"})
+consumer.subscribe(["orders"])
 while ORDERS[-1] not in invoices:
     record = next_record(consumer)
-    invoices.append(record.value().decode())
-    try:
-        consumer.commit(record, asynchronous=False)
-    except KafkaException as error:
-        print(f"could not commit offset {record.offset()}: {error.args[0].str()}")
+    invoices.append(order_in(record))
+    try_commit(consumer, record)
 consumer.close()
 
 check_each_order_once(invoices)

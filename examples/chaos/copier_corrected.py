@@ -8,24 +8,21 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from common import BROKER, GROUP_MEMBER, ORDERS, check_each_order_once, next_record, read_all, unique, write_all
+from common import BROKER, GROUP_MEMBER, ORDERS, check_each_order_once, next_record, read_all, write_all
 
-source = unique("orders")
-destination = unique("archive")
-group = unique("copier")
-write_all(source, ORDERS)
+write_all("orders", ORDERS)
 
 
-def copy():
-    producer = Producer({**BROKER, "client.id": "copier", "transactional.id": group})
+def copy() -> None:
+    producer = Producer({**BROKER, "client.id": "copier", "transactional.id": "copier"})
     producer.init_transactions()
-    with closing(Consumer({**GROUP_MEMBER, "client.id": "copier", "group.id": group})) as consumer:
-        consumer.subscribe([source])
+    with closing(Consumer({**GROUP_MEMBER, "client.id": "copier", "group.id": "copier"})) as consumer:
+        consumer.subscribe(["orders"])
         while True:
             record = next_record(consumer)
             producer.begin_transaction()
-            producer.produce(destination, record.value(), partition=0)
-            next_offset = TopicPartition(source, record.partition(), record.offset() + 1)
+            producer.produce("archive", record.value(), partition=0)
+            next_offset = TopicPartition("orders", record.partition(), record.offset() + 1)
             producer.send_offsets_to_transaction([next_offset], consumer.consumer_group_metadata())
             producer.commit_transaction()
             if record.offset() == len(ORDERS) - 1:
@@ -39,4 +36,4 @@ while True:
     except KafkaException as error:
         print(f"restarting after an error: {error.args[0].str()}")
 
-check_each_order_once(read_all(destination))
+check_each_order_once(read_all("archive"))

@@ -8,23 +8,20 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
-from common import BROKER, GROUP_MEMBER, ORDERS, check_each_order_once, next_record, read_all, unique, write_all
+from common import BROKER, GROUP_MEMBER, ORDERS, check_each_order_once, next_record, read_all, write_all
 
-source = unique("orders")
-destination = unique("archive")
-group = unique("copier")
-write_all(source, ORDERS)
+write_all("orders", ORDERS)
 
 
-def copy():
+def copy() -> None:
     producer = Producer({**BROKER, "client.id": "copier", "enable.idempotence": True})
-    with closing(Consumer({**GROUP_MEMBER, "client.id": "copier", "group.id": group})) as consumer:
-        consumer.subscribe([source])
+    with closing(Consumer({**GROUP_MEMBER, "client.id": "copier", "group.id": "copier"})) as consumer:
+        consumer.subscribe(["orders"])
         while True:
             record = next_record(consumer)
-            producer.produce(destination, record.value(), partition=0)
+            producer.produce("archive", record.value(), partition=0)
             producer.flush()
-            consumer.commit(record, asynchronous=False)
+            consumer.commit(message=record, asynchronous=False)
             if record.offset() == len(ORDERS) - 1:
                 return
 
@@ -36,4 +33,4 @@ while True:
     except KafkaException as error:
         print(f"restarting after an error: {error.args[0].str()}")
 
-check_each_order_once(read_all(destination))
+check_each_order_once(read_all("archive"))

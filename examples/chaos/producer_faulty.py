@@ -5,12 +5,11 @@ If the broker has appended a record and its response is lost, the retry appends 
 
 from confluent_kafka import Producer
 
-from common import BROKER, ORDERS, check_each_order_once, read_all, unique
+from common import BROKER, ORDERS, check_each_order_once, read_all
 
-topic = unique("orders")
 producer = Producer({**BROKER, "client.id": "shop"})
 for order in ORDERS:
-    producer.produce(topic, order, partition=0)
+    producer.produce("orders", order, partition=0)
     producer.flush()
 
-check_each_order_once(read_all(topic))
+check_each_order_once(read_all("orders"))

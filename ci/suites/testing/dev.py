@@ -1,4 +1,4 @@
-"""Runs `seedlog dev` on free ports."""
+"""Runs `seedlog dev` on free ports, as a server or with a command."""
 
 import contextlib
 import json
@@ -42,3 +42,17 @@ def seedlog_dev(*options: str):
         finally:
             process.terminate()
     assert process.returncode == 0, Path(log.name).read_text()
+
+
+def dev_command(*arguments: str | Path) -> list[str | Path]:
+    return [os.environ["SEEDLOG"], "dev", *arguments]
+
+
+def run_dev(*arguments: str | Path, input: str = "") -> subprocess.CompletedProcess[str]:
+    return subprocess.run(dev_command(*arguments), input=input, capture_output=True, text=True)
+
+
+def run_printed_command(command_line: str) -> subprocess.CompletedProcess[str]:
+    """Runs a command line as a user would paste it into a shell."""
+    script = f'seedlog() {{ "$SEEDLOG" "$@"; }}; {command_line}'
+    return subprocess.run(["bash", "-c", script], stdin=subprocess.DEVNULL, capture_output=True, text=True)

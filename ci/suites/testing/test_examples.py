@@ -1,61 +1,66 @@
-"""The applications of examples/chaos: `--chaos` finds each mistake, and no seed fails a corrected version."""
+"""The applications of examples/chaos: a sweep finds each mistake, and no seed fails a corrected version."""
 
-import subprocess
+import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from fixtures.tools import ROOT
-from testing.dev import seedlog_dev
+from testing.dev import run_dev, run_printed_command
 
-EXAMPLES = ["producer", "consumer", "copier"]
+# With the options that the README of the examples gives.
+EXAMPLES = {
+    "producer": [],
+    "pipeline": [],
+    "sender": ["--faults=default,outage,refused-write"],
+    "consumer": [],
+    "batcher": [],
+    "worker": ["--faults=default,kill-command"],
+    "copier": [],
+}
 # The applications mostly wait.
-CONCURRENT_RUNS = 5
+CONCURRENT_RUNS = 6
 
 
-def is_correct(example: str, *options: str) -> bool:
-    """Runs an example against a new broker. Any failure other than a wrong result is an error."""
-    with seedlog_dev(*options) as dev:
-        # An example that hangs prints its stack.
-        python = ["timeout", "--signal=ABRT", "150", sys.executable, "-X", "faulthandler"]
-        command = [*python, ROOT / f"examples/chaos/{example}.py", dev.brokers]
-        result = subprocess.run(command, capture_output=True, text=True)
-    is_wrong = result.stderr.startswith("FAILED: found ")
-    assert result.returncode == 0 or is_wrong, f"{options}\n{result.stdout}{result.stderr}{dev.log_file.read_text()}"
-    return not is_wrong
+def sweep(example, version, seeds, *options):
+    program = ROOT / f"examples/chaos/{example}_{version}.py"
+    options = ["--chaos", f"--seeds={seeds}", "--output=json", *EXAMPLES[example], *options]
+    result = run_dev(*options, "--", sys.executable, program)
+    assert result.stdout, result.stderr
+    return json.loads(result.stdout), result.stderr
 
 
-def failing_seeds(example: str, seeds, *options: str) -> list[int]:
+def check_passes(example, ranges, *options):
     with ThreadPoolExecutor(CONCURRENT_RUNS) as pool:
-        results = pool.map(lambda seed: is_correct(example, "--chaos", f"--seed={seed}", *options), seeds)
-        return [seed for seed, passed in zip(seeds, results, strict=True) if not passed]
+        for report, log in pool.map(lambda seeds: sweep(example, "corrected", seeds, *options), ranges):
+            assert report["result"] == "passed", f"{report}\n{log}"
 
 
-def test_the_run_that_the_readme_shows():
-    assert not is_correct("producer_faulty", "--chaos", "--seed=1")
-    assert is_correct("producer_corrected", "--chaos", "--seed=1")
+def test_the_sweep_that_the_readme_shows():
+    report, log = sweep("producer", "faulty", "0..20")
+    assert "FAILED: found " in log
+    assert [fault.split(":")[0] for fault in report["faults"]] == ["lost-response"]
 
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("example", EXAMPLES)
-def test_a_mistake_shows_only_with_faults(example):
-    assert is_correct(f"{example}_faulty")
-    failing = failing_seeds(f"{example}_faulty", range(10))
-    assert failing
+def test_a_sweep_finds_the_mistake_and_a_command_that_repeats_it(example):
+    report, log = sweep(example, "faulty", "0..20")
+    assert "FAILED: found " in log and report["result"] == "shrunk", f"{report}\n{log}"
 
-    repeats = len(failing_seeds(f"{example}_faulty", [failing[0]] * 10))
-    print(f"{example}: the seeds {failing} fail; seed {failing[0]} fails again in {repeats} of 10 runs")
+    repeats = sum("FAILED: found " in run_printed_command(report["command"]).stderr for _ in range(10))
+    print(f"{example}: seed {report['seed']} shrinks to {report['faults']}, which fail in {repeats} of 10 runs")
     assert repeats >= 7
 
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("example", EXAMPLES)
-def test_a_corrected_version_passes_every_seed(example):
-    assert failing_seeds(f"{example}_corrected", range(30)) == []
+def test_a_corrected_version_passes_30_seeds(example):
+    check_passes(example, [f"{first}..{first + 5}" for first in range(0, 30, 5)])
 
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_a_corrected_version_passes_with_three_nodes(example):
-    assert failing_seeds(f"{example}_corrected", range(3), "--nodes=3") == []
+    check_passes(example, ["0..3"], "--nodes=3")

@@ -5,7 +5,7 @@ import re
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 from kafka import KafkaProducer
-from kafka.errors import KafkaConnectionError, NotLeaderForPartitionError
+from kafka.errors import InvalidTimestampError, KafkaConnectionError, NotEnoughReplicasError, NotLeaderForPartitionError
 
 from fixtures import until
 from testing.dev import Dev, seedlog_dev
@@ -41,6 +41,8 @@ def subscribe(dev: Dev, protocol: str, **callbacks) -> Consumer:
         ("lost-response", KafkaConnectionError, True),
         ("retriable-error", NotLeaderForPartitionError, False),
         ("disconnect", KafkaConnectionError, False),
+        ("overtaken-write", NotEnoughReplicasError, False),
+        ("refused-write", InvalidTimestampError, False),
     ],
 )
 def test_a_failed_write_is_in_the_log_only_if_its_response_was_lost(dev, kind, error, is_written):
@@ -52,6 +54,43 @@ def test_a_failed_write_is_in_the_log_only_if_its_response_was_lost(dev, kind, e
 
     assert write(dev) == int(is_written)
     assert dev.injected() == {kind: 1}
+
+
+@pytest.mark.parametrize("is_idempotent", [False, True])
+@pytest.mark.parametrize("overtaken", [1, 3])
+def test_only_an_idempotent_producer_keeps_its_order_when_a_write_is_overtaken(is_idempotent, overtaken):
+    with seedlog_dev("--chaos", f"--only-fault=overtaken-write:Produce:{overtaken}:shop", "--topic=orders") as dev:
+        settings = {"client.id": "shop", "enable.idempotence": is_idempotent, "batch.num.messages": 1}
+        producer = Producer({"bootstrap.servers": dev.brokers, **settings})
+        offsets = {}
+        for number in range(10):
+            producer.produce("orders", str(number), on_delivery=lambda _, it: offsets.update({it.value(): it.offset()}))
+        producer.flush()
+
+        assert dev.injected() == {"overtaken-write": 1}
+        assert sorted(offsets.values()) == list(range(10))
+        assert (sorted(offsets, key=offsets.get) == sorted(offsets)) == is_idempotent
+
+
+def test_an_outage_outlasts_a_short_delivery_timeout(dev):
+    dev.control("POST", "/faults/outage")
+    error = write(dev, {"message.timeout.ms": 3000})
+    assert error.code() == KafkaError._MSG_TIMED_OUT
+    dev.control("DELETE", "/faults")
+    assert write(dev) == 0
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_consumer_that_loses_its_partitions_between_automatic_commits_gets_the_record_again(dev, protocol):
+    write(dev)
+    settings = {"group.id": "billing", "group.protocol": protocol, "auto.offset.reset": "earliest"}
+    consumer = Consumer({"bootstrap.servers": dev.brokers, "auto.commit.interval.ms": 600_000, **settings})
+    consumer.subscribe(["orders"])
+    record = until("a record arrives", lambda: consumer.poll(1))
+
+    dev.control("POST", "/faults/lost-partitions")
+    assert until("the record arrives again", lambda: consumer.poll(1)).offset() == record.offset()
+    consumer.close()
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])

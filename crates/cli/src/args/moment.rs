@@ -91,6 +91,10 @@ pub enum BadAge {
 
 impl Age {
     pub const EXPECTED: &str = "a number of weeks, days, hours, minutes or seconds, such as 7d, 12h or 1h30m";
+
+    pub fn duration(self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.0)
+    }
 }
 
 impl FromStr for Age {

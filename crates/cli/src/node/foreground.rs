@@ -78,7 +78,7 @@ pub async fn run<T>(
 
 /// Shuts the node down gracefully. Gives up at the next signal, or after [`SHUTDOWN_TIMEOUT`].
 async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Result<(), Failure> {
-    if is_signalled {
+    if is_signalled && signals.are_from_outside() {
         print_message("INFO", "stopping: finishing in-flight requests (a second signal stops immediately)");
     }
 

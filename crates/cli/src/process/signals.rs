@@ -1,32 +1,53 @@
 //! Waits for the signals that ask a process to stop.
 
 use crate::failure::Failure;
+use std::ffi::c_int;
+use std::future::pending;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
 
-/// SIGINT (Ctrl-C), SIGTERM, and SIGHUP, which a closed terminal sends.
-pub struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-    /// `None` if whoever started the process ignores SIGHUP, as `nohup` does.
-    hangup: Option<Signal>,
+pub enum Signals {
+    /// SIGINT (Ctrl-C), SIGTERM, and SIGHUP, which a closed terminal sends.
+    OfProcess {
+        interrupt: Signal,
+        terminate: Signal,
+        /// `None` if whoever started the process ignores SIGHUP, as `nohup` does.
+        hangup: Option<Signal>,
+    },
+    /// Another part of the program decides when to stop.
+    OfProgram(mpsc::UnboundedReceiver<c_int>),
 }
 
 impl Signals {
     /// After this call the signals no longer end the process by themselves.
     pub fn install() -> Result<Signals, Failure> {
         let install = |kind| signal(kind).map_err(|error| Failure::new(format!("cannot watch for signals: {error}")));
-        Ok(Signals {
+        Ok(Signals::OfProcess {
             interrupt: install(SignalKind::interrupt())?,
             terminate: install(SignalKind::terminate())?,
             hangup: if is_hangup_ignored() { None } else { Some(install(SignalKind::hangup())?) },
         })
     }
 
+    pub fn are_from_outside(&self) -> bool {
+        matches!(self, Signals::OfProcess { .. })
+    }
+
     pub async fn next(&mut self) {
-        seedlog_runtime::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-            Some(()) = async { self.hangup.as_mut()?.recv().await } => {}
+        self.next_number().await;
+    }
+
+    pub async fn next_number(&mut self) -> c_int {
+        match self {
+            Signals::OfProcess { interrupt, terminate, hangup } => seedlog_runtime::select! {
+                _ = interrupt.recv() => libc::SIGINT,
+                _ = terminate.recv() => libc::SIGTERM,
+                Some(()) = async { hangup.as_mut()?.recv().await } => libc::SIGHUP,
+            },
+            Signals::OfProgram(sent) => match sent.recv().await {
+                Some(number) => number,
+                None => pending().await,
+            },
         }
     }
 }

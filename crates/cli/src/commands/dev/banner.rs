@@ -1,12 +1,18 @@
-//! What `seedlog dev` prints when it is ready: text for people, or JSON for programs.
+//! What `seedlog dev` prints when it is ready: text for people, JSON for programs, or variables for a command.
 
 use super::certs_dir::{CertsDir, NodeAddrs, curl_lines};
 use super::demo;
+use crate::connect::profiles::NO_PROFILE;
 use crate::connect::{ADDR, DEFAULT_ADDR};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+
+pub const BOOTSTRAP_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
+
+/// The names and values of environment variables.
+pub type Variables = Vec<(&'static str, String)>;
 
 #[derive(Clone)]
 pub struct RunningNode {
@@ -64,13 +70,30 @@ impl Banner<'_> {
         ready
     }
 
+    pub fn variables(&self) -> Variables {
+        let mut variables = vec![
+            (BOOTSTRAP_VARIABLE, self.bootstrap_servers()),
+            (ADDR, self.bootstrap_servers()),
+            // A profile would bring the credentials of another cluster.
+            ("SEEDLOG_PROFILE", NO_PROFILE.to_owned()),
+        ];
+        variables.extend(self.web_ui_url().map(|url| ("SEEDLOG_HTTP_URL", url)));
+        variables.extend(self.faults_url().map(|url| ("SEEDLOG_FAULTS_URL", url)));
+        variables.extend(self.certs_dir.into_iter().flat_map(CertsDir::variables));
+        variables
+    }
+
+    fn faults_url(&self) -> Option<String> {
+        self.control_addr.filter(|_| self.seed.is_some()).map(|addr| format!("http://{addr}/faults"))
+    }
+
     pub fn text(&self) -> String {
         let mut text = format!("seedlog is ready\n  bootstrap.servers={}\n", self.bootstrap_servers());
         if let Some(url) = self.web_ui_url() {
             let _ = writeln!(text, "  web UI: {url}");
         }
-        if let Some(addr) = self.control_addr.filter(|_| self.seed.is_some()) {
-            let _ = writeln!(text, "  faults: http://{addr}/faults");
+        if let Some(url) = self.faults_url() {
+            let _ = writeln!(text, "  faults: {url}");
         }
         if self.accepts_logins_without_tls {
             text += "  logins: optional, with SASL_PLAINTEXT and PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512\n";

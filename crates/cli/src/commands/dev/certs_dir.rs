@@ -33,10 +33,15 @@ impl CertsDir {
         Credentials::of_certificate(ca, TlsFiles { cert, key })
     }
 
-    /// Lines to copy into a shell: all client commands then use TLS.
+    /// With these variables, all client commands use TLS.
+    pub fn variables(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let files = ROOT_CLIENT_FILES.map(|name| self.dir.join(name).display().to_string());
+        ["SEEDLOG_TLS_CA", "SEEDLOG_TLS_CERT", "SEEDLOG_TLS_KEY"].into_iter().zip(files)
+    }
+
+    /// A line to copy into a shell.
     fn exports(&self) -> String {
-        let [ca, cert, key] = ROOT_CLIENT_FILES.map(|name| shell_word(self.dir.join(name).display()));
-        format!("export SEEDLOG_TLS_CA={ca} SEEDLOG_TLS_CERT={cert} SEEDLOG_TLS_KEY={key}")
+        self.variables().fold("export".to_owned(), |line, (name, file)| format!("{line} {name}={}", shell_word(file)))
     }
 }
 

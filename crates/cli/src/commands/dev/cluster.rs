@@ -64,6 +64,7 @@ pub async fn run(
         failed = cluster.supervise(session) => failed.map(|never| match never {}),
     };
     match &ended {
+        Ok(()) if !signals.are_from_outside() => {}
         Ok(()) => eprintln!("stopping all nodes: finishing in-flight requests (a second signal stops immediately)"),
         Err(failure) => eprintln!("stopping all nodes: {failure}"),
     }
@@ -109,13 +110,13 @@ impl DevCluster<'_> {
         let _tasks = session.open(&nodes)?;
 
         loop {
-            let next_fault = async { Some(session.chaos.as_ref()?.leader_faults.next().await) };
+            let next_fault = async { Some(session.chaos.as_ref()?.injector.leader_faults.next().await) };
             seedlog_runtime::select! {
                 event = self.next_event() => if let ProcessEvent::Closed(number) = event {
                     self.handle_exit(number)?;
                 },
                 Some(fault) = next_fault => self.inject(fault).await?,
-                () = clock::sleep(LEADER_POLL_INTERVAL) => {
+                () = clock::sleep(LEADER_POLL_INTERVAL), if !session.is_quiet() => {
                     if let Some(current) = self.leader().await.filter(|current| *current != leader) {
                         leader = current;
                         eprintln!("{} is now the leader", self.specs[leader].name);

@@ -112,7 +112,7 @@ async fn show_faults(State(proxy): State<Arc<Proxy>>) -> Result<Response, Refusa
 
 async fn end_faults(State(proxy): State<Arc<Proxy>>) -> Result<Response, Refusal> {
     let chaos = chaos_of(&proxy)?;
-    chaos.end_faults().await;
+    chaos.end_faults("on request").await;
     Ok(status_of(chaos))
 }
 

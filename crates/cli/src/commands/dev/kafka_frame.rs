@@ -26,21 +26,24 @@ pub async fn read_frame(reader: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec
 pub struct KafkaRequest<'a> {
     pub api: Api,
     pub header: RequestHeader,
-    /// The bytes after the length.
-    bytes: &'a [u8],
+    frame: &'a [u8],
 }
 
 impl<'a> KafkaRequest<'a> {
     /// Returns `None` for a request that only a node can refuse properly.
     pub fn parse(frame: &'a [u8]) -> Option<KafkaRequest<'a>> {
-        let bytes = &frame[LENGTH_BYTES..];
-        let (header, _) = decode_request_header(bytes).ok()?;
+        let (header, _) = decode_request_header(&frame[LENGTH_BYTES..]).ok()?;
         let api = Api::with_key(header.api_key).filter(|api| api.versions().contains(&header.version))?;
-        Some(KafkaRequest { api, header, bytes })
+        Some(KafkaRequest { api, header, frame })
     }
 
     pub fn client_id(&self) -> &str {
         self.header.client_id.as_deref().unwrap_or_default()
+    }
+
+    /// The whole request, including its length.
+    pub fn frame(&self) -> &[u8] {
+        self.frame
     }
 
     /// Returns the message, if it is a valid `R`.
@@ -50,7 +53,7 @@ impl<'a> KafkaRequest<'a> {
 
     /// Decodes the first fields of the message, if it belongs to `api`.
     fn decode_start<T: Wire>(&self, api: Api) -> Option<T> {
-        let (_, mut decoder) = decode_request_header(self.bytes).ok().filter(|_| self.api == api)?;
+        let (_, mut decoder) = decode_request_header(&self.frame[LENGTH_BYTES..]).ok().filter(|_| self.api == api)?;
         T::decode(&mut decoder).ok()
     }
 

@@ -7,13 +7,17 @@
 //! With `--chaos`, and beyond loopback without TLS, the nodes stay on private ports, and clients reach them through
 //! `proxy/`. It gives each Kafka client an address that this client can reach, and lets `chaos/` inject faults. Tests
 //! steer both over HTTP (`control.rs`).
+//!
+//! With `-- COMMAND`, `command/` runs the user's command against a new broker, once or with many seeds.
 
 mod args;
 mod banner;
+mod broker;
 mod certs_dir;
 mod chaos;
 mod child;
 mod cluster;
+mod command;
 mod control;
 mod demo;
 mod dir;
@@ -22,6 +26,7 @@ mod kafka_frame;
 mod node_spec;
 mod ports;
 mod proxy;
+mod repeat;
 mod session;
 mod settings;
 mod single;
@@ -35,10 +40,11 @@ use crate::process::runtime;
 use crate::process::signals::Signals;
 pub use args::DevArgs;
 use args::DevCommand;
+use broker::DevBroker;
+use chaos::Chaos;
 use clap::ArgMatches;
-use dir::DevDataDir;
-use session::Session;
-use settings::DevSettings;
+use session::Audience;
+use std::sync::Arc;
 
 pub fn run(args: DevArgs, given: &ArgMatches, format: Output, log: Option<&str>, logs: Logs) -> Exit {
     let matches = given.subcommand_matches("dev").expect("the subcommand is `dev`");
@@ -51,24 +57,24 @@ pub fn run(args: DevArgs, given: &ArgMatches, format: Output, log: Option<&str>,
     let given = Settings::read(matches)?;
     environment::warn_of_misspelt();
     settings::check(&args, &given)?;
+    args.check_faults()?;
+    let broker = DevBroker { args: &args, matches, given: &given, log, logs };
+    runtime::run_node(given.budget()?, async {
+        let signals = Signals::install()?;
+        match &args.seeds {
+            Some(seeds) => command::sweep(&broker, seeds.clone(), format, signals).await,
+            None if args.has_command() => command::run_once(&broker, signals).await,
+            None => serve_until_signal(&broker, format, signals).await,
+        }
+    })
+}
+
+async fn serve_until_signal(broker: &DevBroker<'_>, format: Output, signals: Signals) -> Exit {
     if let Ok(ProfileFile { current: Some(name), .. }) = ProfileFile::read() {
         tracing::warn!("commands use the profile {name:?}; to reach this broker, export SEEDLOG_PROFILE=none");
     }
-    runtime::run_node(given.budget()?, async {
-        let signals = Signals::install()?;
-        let mut dir = DevDataDir::choose(settings::data_dir_flag(&given), args.keep)?;
-        dir.check_node_count(args.nodes).await?;
-        let settings = DevSettings::new(&args, matches, &dir.path).await?;
-        let session = Session::bind(&args, &settings, &dir, format).await?;
-
-        let ended = if args.nodes == 1 {
-            single::run(&settings, &session, signals, logs).await
-        } else {
-            cluster::run(&settings, &session, &mut dir, log, signals).await
-        };
-        session.end();
-        ended
-    })
+    let chaos = broker.args.chaos.then(|| Arc::new(Chaos::new(broker.args.chaos_options())));
+    broker.serve(chaos, Audience::User(format), signals).await
 }
 
 fn run_cluster_node(options: DevOptions, dev_matches: &ArgMatches, format: Output, logs: Logs) -> Exit {

@@ -1,28 +1,34 @@
 //! What `seedlog dev` does around its nodes, whether there is one or several.
 
 use super::args::DevArgs;
-use super::banner::Banner;
 pub use super::banner::RunningNode;
-use super::chaos::{Chaos, ChaosOptions};
+use super::banner::{Banner, Variables};
+use super::chaos::Chaos;
 use super::dir::DevDataDir;
 use super::proxy::Proxy;
 use super::settings::DevSettings;
-use super::{certs_dir, control, demo, fixtures, ports};
-use crate::commands::agent::SettingSource;
+use super::{certs_dir, control, demo, fixtures, ports, repeat};
 use crate::failure::Failure;
 use crate::logs::print_message;
 use crate::output::{self, Output};
-use seedlog_runtime::text::shell_word;
 use seedlog_runtime::{Mutex, Task};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+/// Who learns that the broker is ready, and its addresses.
+pub enum Audience {
+    User(Output),
+    /// The user's command, through its environment.
+    Command(mpsc::UnboundedSender<Variables>),
+}
 
 pub struct Session<'a> {
     args: &'a DevArgs,
     settings: &'a DevSettings<'a>,
     is_temporary: bool,
-    format: Output,
+    audience: Audience,
     pub chaos: Option<Arc<Chaos>>,
     /// `None` without a proxy, and once it serves.
     listeners: Mutex<Option<ProxyListeners>>,
@@ -41,13 +47,12 @@ impl<'a> Session<'a> {
         args: &'a DevArgs,
         settings: &'a DevSettings<'a>,
         dir: &DevDataDir,
-        format: Output,
+        chaos: Option<Arc<Chaos>>,
+        audience: Audience,
     ) -> Result<Session<'a>, Failure> {
-        let options = ChaosOptions { seed: args.seed, kinds: args.faults.clone(), rate: args.fault_rate };
-        let chaos = args.chaos.then(|| Chaos::new(options, args.nodes).map(Arc::new)).transpose()?;
         let listeners = if settings.has_proxy { Some(ProxyListeners::bind(args, settings).await?) } else { None };
         let is_temporary = dir.temporary.is_some();
-        Ok(Session { args, settings, is_temporary, format, chaos, listeners: Mutex::new(listeners) })
+        Ok(Session { args, settings, is_temporary, audience, chaos, listeners: Mutex::new(listeners) })
     }
 
     /// Creates the topics and users of the command line.
@@ -95,9 +100,17 @@ impl<'a> Session<'a> {
     }
 
     fn report_ready(&self, banner: &Banner<'_>) -> Result<(), Failure> {
-        match self.format {
-            Output::Text => eprint!("{}", banner.text()),
-            Output::Json => _ = output::json(&banner.json())?,
+        match &self.audience {
+            Audience::User(Output::Text) => eprint!("{}", banner.text()),
+            Audience::User(Output::Json) => _ = output::json(&banner.json())?,
+            Audience::Command(ready) => _ = ready.send(banner.variables()),
+        }
+        if self.is_quiet() {
+            return Ok(());
+        }
+
+        if self.args.has_command() && self.args.keep {
+            print_message("INFO", format_args!("note: the data stays in {}", banner.data_dir.display()));
         }
         for what in self.settings.ignored() {
             print_message("WARN", format_args!("note: {what}"));
@@ -108,23 +121,18 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
+    /// A sweep starts many brokers, and prints its own report.
+    pub fn is_quiet(&self) -> bool {
+        self.args.is_sweep()
+    }
+
     /// Call this when the nodes have stopped.
     pub fn end(&self) {
         let has_served = self.listeners.lock().is_none();
-        if let Some(chaos) = self.chaos.as_ref().filter(|_| has_served) {
-            chaos.print_summary(&self.command_with_seed(chaos.seed()));
+        if let Some(chaos) = self.chaos.as_ref().filter(|_| has_served && !self.is_quiet()) {
+            let seed = ["--seed".to_owned(), chaos.seed().to_string()];
+            chaos.print_summary(&repeat::command_line(&self.settings.common, &["--seed"], &seed));
         }
-    }
-
-    /// The command line of this run, with the settings from the environment and with the seed.
-    fn command_with_seed(&self, seed: u64) -> String {
-        let variables = self.settings.common.printable.iter().filter_map(|setting| match &setting.from {
-            SettingSource::Environment(name) => Some(format!("{name}={}", shell_word(setting.text.as_ref()?))),
-            _ => None,
-        });
-        let arguments = std::env::args_os().skip(1).map(|argument| shell_word(argument.display()));
-        let seed_flag = self.args.seed.is_none().then(|| format!("--seed {seed}"));
-        variables.chain(["seedlog".to_owned()]).chain(arguments).chain(seed_flag).collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -55,6 +55,10 @@ pub fn check(args: &DevArgs, given: &Settings) -> Result<(), Failure> {
         )));
     }
 
+    if args.is_sweep() && data_dir_flag(given).is_some() {
+        return Err(Failure::usage("--seeds cannot be used with --data-dir, because each run needs a new broker"));
+    }
+
     let from = &given.node_name.from;
     if args.nodes > 1 && *from != SettingSource::Default {
         return Err(Failure::usage(format!("node-name is set ({from}), but the nodes are named node-1, node-2, ...")));
@@ -75,6 +79,10 @@ impl<'a> DevSettings<'a> {
         let given = Settings::read(matches)?;
         let certs_dir = args.tls.then(|| CertsDir::open_or_create(data_dir)).transpose()?;
         let mut overrides = certs_dir.as_ref().map(|certs_dir| tls_overrides(&given, certs_dir)).unwrap_or_default();
+
+        if args.has_command() {
+            overrides.extend(free_ports(&given));
+        }
 
         let has_tls = args.tls || given.server_tls_cert_file.is_some();
         let wants_logins = !args.users.is_empty() || given.passwords.value || given.kafka_sasl_plaintext.value;
@@ -160,12 +168,21 @@ impl<'a> DevSettings<'a> {
     }
 }
 
+/// Replaces the default ports, so that several commands can run side by side.
+fn free_ports(given: &Settings) -> Overrides {
+    let ports = [("rpc-port", "0"), ("http-addr", "127.0.0.1:0")].into_iter();
+    ports.filter(|(name, _)| !is_given(given, name)).map(|(name, value)| (name, Some(value.to_owned()))).collect()
+}
+
+fn is_given(given: &Settings, name: &str) -> bool {
+    given.printable.iter().any(|setting| setting.name == name && setting.from != SettingSource::Default)
+}
+
 /// The settings that `--tls` stands for, except for those that the user gave.
 fn tls_overrides(given: &Settings, certs_dir: &CertsDir) -> Overrides {
     let files = CERTS_INIT_FILES.map(|(name, file)| (name, certs_dir.dir.join(file).display().to_string()));
-    let is_given = |name: &str| given.printable.iter().any(|it| it.name == name && it.from != SettingSource::Default);
     let defaults = files.into_iter().chain([("passwords", "true".to_owned())]);
-    defaults.filter(|(name, _)| !is_given(name)).map(|(name, value)| (name, Some(value))).collect()
+    defaults.filter(|(name, _)| !is_given(given, name)).map(|(name, value)| (name, Some(value))).collect()
 }
 
 fn check_works_with_tls(args: &DevArgs, is_exposed: bool) -> Result<(), Failure> {

@@ -117,7 +117,7 @@ fn no_node_is_ready_before_the_topics_and_users_exist() {
 
 #[test]
 fn what_dev_cannot_apply_is_refused() {
-    let cases: [(&[&str], &str); 11] = [
+    let cases: [(&[&str], &str); 16] = [
         (&["--bootstrap"], "bootstrap is set (flag --bootstrap)"),
         (&["--bootstrap-expect", "a"], "bootstrap-expect is set"),
         (&["--start-join-addrs", "10.0.0.1:8401"], "start-join-addrs is set"),
@@ -129,6 +129,11 @@ fn what_dev_cannot_apply_is_refused() {
         (&["--seed", "1"], "--chaos"),
         (&["--chaos", "--tls"], "--chaos cannot be used with TLS"),
         (&["--chaos", "--faults", "kill-leader"], "kill-leader needs --nodes 3"),
+        (&["--chaos", "--faults", "default,kill-command"], "kill-command needs a command after --"),
+        (&["--chaos", "--seeds", "0..5"], "<COMMAND>"),
+        (&["--chaos", "--seeds", "5..5", "--", "true"], "expected a range such as 0..20"),
+        (&["--chaos", "--seeds", "0..5", "--data-dir", "data", "--", "true"], "each run needs a new broker"),
+        (&["--chaos", "--only-fault", "delay:Produce:0:shop"], "requests are numbered from 1"),
     ];
     for (args, wanted) in cases {
         let refused = run(&[&["dev"], &FREE_PORTS[..], args].concat(), b"");

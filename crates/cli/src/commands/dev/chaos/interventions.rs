@@ -2,6 +2,7 @@
 //! make, so the nodes themselves produce the consequences. Each returns what it has done, or why it could not.
 
 use super::kinds::Member;
+use crate::commands::dev::kafka_frame::{KafkaRequest, read_frame};
 use crate::connect;
 use seedlog_client::{Dialer, kafka};
 use seedlog_kafka::messages::{
@@ -12,6 +13,8 @@ use seedlog_kafka::{ErrorCode, Request};
 use seedlog_runtime::{clock, spawn};
 use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
 
 /// How long a call may take. The node may be paused.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,7 +40,30 @@ pub async fn remove_member(node: SocketAddr, Member { group, id }: Member) -> Re
     let left = call(node, &LeaveGroupRequest { group: group.clone(), members, ..Default::default() }).await?;
     check(left.error)?;
     left.members.iter().try_for_each(|member| check(member.error))?;
-    Ok(format!("removed the member from the group {group:?} before its commit"))
+    Ok(format!("removed the member from the group {group:?}"))
+}
+
+/// Ends the sessions of all consumers now, so that their successors need not wait for the session timeout.
+pub async fn remove_all_members(node: SocketAddr) -> Result<(), String> {
+    let client = connect::client(&node.to_string(), &Dialer::default()).map_err(|error| error.to_string())?;
+    let groups = clock::timeout(CALL_TIMEOUT, client.list_groups()).await.map_err(|late| late.to_string())?;
+    for group in groups.map_err(|error| error.to_string())? {
+        for member in group.members {
+            remove_member(node, Member { group: group.name.clone(), id: member.id }).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Lets the node carry out a client's request, and discards the response.
+pub async fn deliver(node: SocketAddr, request: &KafkaRequest<'_>) -> Result<(), String> {
+    let exchange = async {
+        let mut socket = TcpStream::connect(node).await?;
+        socket.write_all(request.frame()).await?;
+        read_frame(&mut socket).await
+    };
+    let response = clock::timeout(CALL_TIMEOUT, exchange).await.map_err(|late| late.to_string())?;
+    response.map(drop).map_err(|error| error.to_string())
 }
 
 /// Lets another consumer of the same topics join a group that uses the consumer protocol, and leave it soon after.

@@ -1,18 +1,17 @@
-//! Builds the responses with which a node refuses a request during a leader change.
+//! Builds the responses with which a node refuses a request.
 
 use crate::commands::dev::kafka_frame::KafkaRequest;
 use seedlog_kafka::messages::*;
 use seedlog_kafka::{Api, ErrorCode};
 
-pub struct Refusal {
-    pub error: ErrorCode,
-    pub response: Vec<u8>,
+/// The error with which a node refuses such a request during a leader change.
+pub fn error_of_leader_change(api: Api) -> ErrorCode {
+    let is_for_leader = matches!(api, Api::Produce | Api::Fetch);
+    if is_for_leader { ErrorCode::NOT_LEADER_OR_FOLLOWER } else { ErrorCode::COORDINATOR_NOT_AVAILABLE }
 }
 
 /// Returns `None` if the request is malformed, or if its API gets no such fault.
-pub fn refuse(request: &KafkaRequest<'_>) -> Option<Refusal> {
-    let is_for_leader = matches!(request.api, Api::Produce | Api::Fetch);
-    let error = if is_for_leader { ErrorCode::NOT_LEADER_OR_FOLLOWER } else { ErrorCode::COORDINATOR_NOT_AVAILABLE };
+pub fn refuse(request: &KafkaRequest<'_>, error: ErrorCode) -> Option<Vec<u8>> {
     let refused = |partition| CommitResult { partition, error };
 
     let response = match request.api {
@@ -46,7 +45,7 @@ pub fn refuse(request: &KafkaRequest<'_>) -> Option<Refusal> {
         }
         _ => return None,
     };
-    Some(Refusal { error, response })
+    Some(response)
 }
 
 fn refuse_fetch(request: FetchRequest, error: ErrorCode) -> FetchResponse {

@@ -4,6 +4,8 @@
 //! does not depend on other clients, on the node, or on which other kinds are switched on.
 
 use super::kinds::FaultKind;
+use super::placed::PlacedFault;
+use super::rates::Rate;
 use rand::RngExt as _;
 use rand_chacha::ChaCha12Rng;
 use seedlog_kafka::Api;
@@ -17,8 +19,10 @@ pub const TRIGGERS_MAX: usize = 1_000;
 
 pub struct Schedule {
     seed: u64,
-    /// The probability of each kind that is switched on.
-    rates: BTreeMap<FaultKind, f64>,
+    /// The kinds that are switched on.
+    rates: BTreeMap<FaultKind, Rate>,
+    /// Faults that happen whatever the rates are.
+    listed: Vec<PlacedFault>,
     /// The number of requests so far, by client id and API key.
     request_counts: BTreeMap<(String, i16), u64>,
     /// Oldest first.
@@ -33,21 +37,21 @@ pub struct Trigger {
 }
 
 pub struct Fault {
-    pub kind: FaultKind,
-    /// Counts the requests of this client id and API, from 1.
-    pub request_number: u64,
+    pub placed: PlacedFault,
+    pub is_triggered: bool,
     /// For the details of the fault.
     pub rng: ChaCha12Rng,
 }
 
 impl Schedule {
-    pub fn new(seed: u64, rates: BTreeMap<FaultKind, f64>) -> Schedule {
-        Schedule { seed, rates, request_counts: BTreeMap::new(), triggers: Vec::new() }
+    pub fn new(seed: u64, rates: BTreeMap<FaultKind, Rate>, listed: Vec<PlacedFault>) -> Schedule {
+        Schedule { seed, rates, listed, request_counts: BTreeMap::new(), triggers: Vec::new() }
     }
 
     /// From now on, there are only the faults of later triggers.
     pub fn end(&mut self) {
         self.rates.clear();
+        self.listed.clear();
         self.triggers.clear();
     }
 
@@ -61,18 +65,24 @@ impl Schedule {
         let is_triggered = |trigger: &Trigger| {
             applicable.contains(&trigger.kind) && trigger.client_id.as_ref().is_none_or(|id| id == client_id)
         };
-        let kind = match self.triggers.iter().position(is_triggered) {
-            Some(position) => self.triggers.remove(position).kind,
-            None => self.draw(stream("kind"), applicable)?,
+        let triggered = self.triggers.iter().position(is_triggered).map(|position| self.triggers.remove(position).kind);
+        let is_here = |fault: &&PlacedFault| {
+            (fault.api, fault.request_number, &*fault.client_id) == (api, request_number, client_id)
+                && applicable.contains(&fault.kind)
         };
-        Some(Fault { kind, request_number, rng: stream("details") })
+        let kind = triggered
+            .or_else(|| Some(self.listed.iter().find(is_here)?.kind))
+            .or_else(|| self.draw(stream("kind"), request_number, applicable))?;
+
+        let placed = PlacedFault { kind, api, request_number, client_id: client_id.to_owned() };
+        Some(Fault { placed, is_triggered: triggered.is_some(), rng: stream("details") })
     }
 
     /// Every kind takes a number from `rng`, so that switching a kind off does not move the others.
-    fn draw(&self, mut rng: ChaCha12Rng, applicable: &[FaultKind]) -> Option<FaultKind> {
+    fn draw(&self, mut rng: ChaCha12Rng, request_number: u64, applicable: &[FaultKind]) -> Option<FaultKind> {
         FaultKind::all().find(|kind| {
             let drawn: f64 = rng.random();
-            applicable.contains(kind) && self.rates.get(kind).is_some_and(|rate| drawn < *rate)
+            applicable.contains(kind) && self.rates.get(kind).is_some_and(|rate| drawn < rate.at(request_number))
         })
     }
 
@@ -95,7 +105,8 @@ mod tests {
 
     /// The faults of 200 requests of the client `a`, with `others` requests of another client and API before each.
     fn faults(seed: u64, kinds: &[FaultKind], others: usize) -> Vec<(u64, FaultKind)> {
-        let mut schedule = Schedule::new(seed, kinds.iter().map(|kind| (*kind, 0.1)).collect());
+        let mut schedule =
+            Schedule::new(seed, kinds.iter().map(|kind| (*kind, Rate::constant(0.1))).collect(), Vec::new());
         let faults = (0..200).filter_map(|_| {
             for _ in 0..others {
                 schedule.next("b", Api::Produce, &KINDS);
@@ -103,7 +114,7 @@ mod tests {
             }
             schedule.next("a", Api::Produce, &KINDS)
         });
-        faults.map(|fault| (fault.request_number, fault.kind)).collect()
+        faults.map(|fault| (fault.placed.request_number, fault.placed.kind)).collect()
     }
 
     #[test]
@@ -122,8 +133,17 @@ mod tests {
     }
 
     #[test]
+    fn a_listed_fault_happens_at_its_request_and_nowhere_else() {
+        let listed: PlacedFault = "delay:Produce:2:a:b".parse().unwrap();
+        let mut schedule = Schedule::new(7, BTreeMap::new(), vec![listed.flag_value().parse().unwrap()]);
+        let requests = [("a", Api::Produce), ("a:b", Api::Fetch), ("a:b", Api::Produce)].repeat(3);
+        let faults = requests.into_iter().filter_map(|(client_id, api)| schedule.next(client_id, api, &KINDS));
+        assert_eq!(Vec::from_iter(faults.map(|fault| fault.placed)), [listed]);
+    }
+
+    #[test]
     fn a_trigger_waits_for_its_client_and_a_request_that_it_applies_to() {
-        let mut schedule = Schedule::new(7, BTreeMap::new());
+        let mut schedule = Schedule::new(7, BTreeMap::new(), Vec::new());
         schedule.triggers.push(Trigger { kind: FaultKind::LostResponse, client_id: Some("a".to_owned()) });
         assert!(schedule.next("b", Api::Produce, &KINDS).is_none());
         assert!(schedule.next("a", Api::Fetch, &[FaultKind::Delay]).is_none());

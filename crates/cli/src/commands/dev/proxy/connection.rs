@@ -29,7 +29,7 @@ enum PendingResponse {
     /// Nothing: the connection ends when the node's response has arrived.
     Lost,
     /// A response that the node has not sent.
-    Injected(Vec<u8>),
+    Injected { response: Vec<u8>, delay: Duration },
 }
 
 pub async fn forward(
@@ -104,9 +104,9 @@ async fn forward_requests(
                 return node.write_all(&frame).await;
             }
             Verdict::Disconnect => return Ok(()),
-            Verdict::Respond(response) => expect(PendingResponse::Injected(response)).await?,
+            Verdict::Respond { response, delay } => expect(PendingResponse::Injected { response, delay }).await?,
             Verdict::RespondAndDisconnect(response) => {
-                expect(PendingResponse::Injected(response)).await?;
+                expect(PendingResponse::Injected { response, delay: Duration::ZERO }).await?;
                 clock::sleep(OPEN_AFTER_LAST_RESPONSE).await;
                 return Ok(());
             }
@@ -142,15 +142,23 @@ async fn forward_responses(
             Some(PendingResponse::Forwarded { header: None, .. }) => read_frame(&mut node).await?,
             Some(PendingResponse::Forwarded { header: Some(header), delay }) => {
                 let response = read_frame(&mut node).await?;
-                if !delay.is_zero() {
-                    clock::sleep(delay).await;
-                }
+                hold_back(delay).await;
                 addresses.rewrite(route, &header, response).map_err(io::Error::other)?
             }
-            Some(PendingResponse::Injected(response)) => response,
+            Some(PendingResponse::Injected { response, delay }) => {
+                hold_back(delay).await;
+                response
+            }
             Some(PendingResponse::Lost) => return read_frame(&mut node).await.map(drop),
             None => return Ok(()),
         };
         client.write_all(&response).await?;
+    }
+}
+
+/// Even a sleep of zero waits for the next tick of the timer.
+async fn hold_back(delay: Duration) {
+    if !delay.is_zero() {
+        clock::sleep(delay).await;
     }
 }
