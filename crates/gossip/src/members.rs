@@ -200,7 +200,7 @@ mod tests {
             let identities = identities.iter().map(|(identity, active)| (identity, *active));
             self.members.update_from_foca(identities, self.start + self.seconds * SECOND);
             let after = |at: Instant| (at - self.start).as_secs();
-            let states = self.members.others.iter().map(|(id, known)| match known.state {
+            let states = self.members.others.iter().map(|(NodeId(id), known)| match known.state {
                 State::Alive => format!("{id} alive"),
                 State::Left { at } => format!("{id} left at {}", after(at)),
                 State::Dead { since } => format!("{id} dead since {}", after(since)),
