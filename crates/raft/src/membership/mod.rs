@@ -4,7 +4,7 @@
 //! - `replace.rs`: replaces a voter by another node in one change.
 //! - `catch_up.rs`: says when a learner has caught up.
 //! - `successor.rs`: chooses the voter that takes over the leadership, and hands it over.
-//! - `transfer.rs`: transfers the leadership away from a node with a full or stalled disk or a damaged log.
+//! - `transfer.rs`: transfers the leadership away from a node with a full, slow or stalled disk or a damaged log.
 //! - `founding.rs`: the feature level of a new cluster.
 //! - `level.rs`: the cluster's feature level, and which level each member supports.
 //! - `joint.rs`: builds the joint membership through which every change of the voters goes.

@@ -1,17 +1,20 @@
-//! Background tasks that transfer the leadership away from a leader that cannot do its job. There are four cases:
+//! Background tasks that transfer the leadership away from a leader that cannot do its job. There are five cases:
 //!
 //! - Its disk is full, and another voter has free space.
 //! - Its log is damaged, and the repair does not finish quickly.
 //! - Its disk is stalled, and the other voters form a majority without it.
+//! - Its disk falls behind those of the other voters, which commit entries without it.
 //! - A majority of the voters cannot call it, for example because of a firewall.
 //!
 //! A leader with a full disk asks each voter for its free space at that moment and remembers nothing. If no voter has
 //! space, the leadership stays, so that full nodes do not pass it around. After each attempt there is a pause.
 
 use crate::error::ChangeError;
+use crate::leader::KnownLeader;
 use crate::monitor::status::{Member, Role, Status};
 use crate::node::Node;
 use crate::storage::reserve::WritePurpose;
+use seedlog_runtime::clock::Instant;
 use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{blocking, clock, select};
 use std::sync::atomic::Ordering;
@@ -78,10 +81,11 @@ pub async fn on_damage(node: Node) {
     }
 }
 
-/// Transfers the leadership while the disk is stalled, or while the voters cannot call this node. Runs until the node
-/// stops.
-pub async fn on_stall_or_firewall(node: Node) {
+/// Transfers the leadership while the disk is stalled or far behind, or while the voters cannot call this node. Runs
+/// until the node stops.
+pub async fn on_slow_disk_or_firewall(node: Node) {
     let mut was_stalled = false;
+    let mut disk_lag = DiskLag::default();
     let mut pause = node.config().heartbeat;
     loop {
         select! {
@@ -108,9 +112,33 @@ pub async fn on_stall_or_firewall(node: Node) {
                 transfer_or_warn(&node, None).await;
                 pause = RETRY_DELAY;
             }
+            // Retention, relocation and compaction wait this long for the leader's disk, and would never run again.
+            (false, None) if disk_lag.measure(&node) > node.config().leader_wait_max => {
+                tracing::warn!("this leader's disk cannot keep up with the other voters: transferring the leadership");
+                transfer_or_warn(&node, None).await;
+                pause = RETRY_DELAY;
+            }
             (false, None) => {}
         }
         was_stalled = is_stalled;
+    }
+}
+
+/// Follows one applied entry at a time, until it is on the leader's disk.
+#[derive(Default)]
+struct DiskLag {
+    index_and_start: Option<(u64, Instant)>,
+}
+
+impl DiskLag {
+    /// How long the entry has been waiting. Zero on a follower.
+    fn measure(&mut self, node: &Node) -> Duration {
+        let durable_end = node.log_store().shared().durable_end();
+        let leads = node.known_leader() == KnownLeader::ThisNode;
+        let is_waiting = |(index, _): &(u64, Instant)| leads && *index >= durable_end;
+        let newest = node.applied().last.map(|last| (last.index, clock::now()));
+        self.index_and_start = self.index_and_start.filter(is_waiting).or(newest.filter(is_waiting));
+        self.index_and_start.map_or(Duration::ZERO, |(_, start)| start.elapsed())
     }
 }
 

@@ -208,7 +208,7 @@ fn spawn_tasks(node: &Node) {
     node.spawn_until_stopped("lag tracker", lagging::run);
     node.spawn_restarting("transfer on a full disk", transfer::on_full_disk);
     node.spawn_restarting("transfer on damage", transfer::on_damage);
-    node.spawn_restarting("transfer on a stall", transfer::on_stall_or_firewall);
+    node.spawn_restarting("transfer on a slow disk", transfer::on_slow_disk_or_firewall);
     node.spawn_restarting("scrub", scrub::run);
     stop.spawn_essential("tail recovery", tail_recovery::run(node.clone()));
     node.spawn_restarting("readiness", readiness::checks::run);
