@@ -11,6 +11,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 BROKER: dict[str, Any] = {
     "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
     "log_level": 0,
+    # By default, librdkafka waits up to 10 s after several lost connections, which makes a sweep slow.
+    "reconnect.backoff.max.ms": 200,
     # When it loses its only broker, librdkafka 2.16 bootstraps again, which can make a transactional producer hang.
     "metadata.recovery.strategy": "none",
 }

@@ -6,15 +6,15 @@ import pytest
 
 from fixtures.processes import run
 from fixtures.tools import ROOT
-from testing.guide import code, container_example, pytest_command
+from testing.guide import code, container_example, pytest_command, saved
 
 
 def test_the_pytest_examples_pass(tmp_path):
-    text = code("pytest", "python") + code("Sweep seeds, and trigger one fault", "python")
+    text = code("pytest", "python") + code("Trigger a fault", "python")
     (tmp_path / "seedlog").symlink_to(os.environ["SEEDLOG"])
     environment = os.environ | {"PATH": str(tmp_path), "PYTHONPATH": str(ROOT / "deploy/python")}
-    output = run(*pytest_command("test_fixture.py", text), "-p", "seedlog.pytest_plugin", env=environment)
-    assert "7 passed" in output
+    output = run(*pytest_command(saved("test_fixture.py", text)), "-p", "seedlog.pytest_plugin", env=environment)
+    assert "2 passed" in output
 
 
 @pytest.mark.nightly

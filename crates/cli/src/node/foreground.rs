@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub const STOPPING_MESSAGE: &str = "stopping: finishing in-flight requests (a second signal stops immediately)";
 /// A longer shutdown means that the disk hangs. Kubernetes kills the process after 30 s.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(18);
 
@@ -79,7 +80,7 @@ pub async fn run<T>(
 /// Shuts the node down gracefully. Gives up at the next signal, or after [`SHUTDOWN_TIMEOUT`].
 async fn stop(agent: &Agent, signals: &mut Signals, is_signalled: bool) -> Result<(), Failure> {
     if is_signalled && signals.are_from_outside() {
-        print_message("INFO", "stopping: finishing in-flight requests (a second signal stops immediately)");
+        print_message("INFO", STOPPING_MESSAGE);
     }
 
     let stopped = async {

@@ -2,6 +2,7 @@
 
 use super::node_spec::NodeSpec;
 use crate::failure::Failure;
+use crate::node::foreground::STOPPING_MESSAGE;
 use seedlog_runtime::{blocking, spawn};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -120,7 +121,10 @@ fn forward_log_lines(name: &str, mut lines: impl BufRead) {
     let mut line = Vec::new();
     while matches!(lines.read_until(b'\n', &mut line), Ok(1..)) {
         let text = String::from_utf8_lossy(&line);
-        let _ = io::stderr().lock().write_all(format!("{name} | {}\n", text.trim_end()).as_bytes());
+        // The cluster says that once for all nodes.
+        if text.trim_end() != STOPPING_MESSAGE {
+            let _ = io::stderr().lock().write_all(format!("{name} | {}\n", text.trim_end()).as_bytes());
+        }
         line.clear();
     }
 }

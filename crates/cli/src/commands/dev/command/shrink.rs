@@ -6,8 +6,8 @@
 use crate::commands::dev::chaos::InjectedFault;
 use crate::failure::Failure;
 
-/// How often a failed seed is repeated, and how many of these runs must fail for shrinking to work.
-const REPEATS: u32 = 3;
+/// How often a failed seed is repeated at most, and how many of these runs must fail for shrinking to work.
+const REPEATS_MAX: u32 = 3;
 const REPEATED_FAILURES_MIN: u32 = 2;
 const RUNS_OF_CANDIDATE: u32 = 2;
 const RUNS_OF_RESULT: u32 = 5;
@@ -51,14 +51,15 @@ pub enum Finding {
 }
 
 pub async fn shrink(command: &mut impl Rerun, faults: Vec<InjectedFault>) -> Result<Finding, Failure> {
-    let of_seed = count_failures(command, None, Tally::default(), REPEATS).await?;
-    if of_seed.runs < REPEATS {
-        return Ok(Finding::OutOfTime(of_seed));
-    }
-    command.report_progress(&format!("the failure came back in {} of {REPEATS} runs", of_seed.failures));
+    let mut of_seed = count_failures(command, None, Tally::default(), REPEATED_FAILURES_MIN).await?;
     if of_seed.failures < REPEATED_FAILURES_MIN {
-        return Ok(Finding::Unreliable(of_seed));
+        of_seed = count_failures(command, None, of_seed, REPEATS_MAX).await?;
     }
+    if of_seed.failures < REPEATED_FAILURES_MIN {
+        let is_complete = of_seed.runs == REPEATS_MAX;
+        return Ok(if is_complete { Finding::Unreliable(of_seed) } else { Finding::OutOfTime(of_seed) });
+    }
+    command.report_progress(&format!("the failure came back in {} of {} runs", of_seed.failures, of_seed.runs));
 
     let mut search = Search { faults, tally: Tally::default() };
     let is_minimal = search.remove_faults(command).await?;
@@ -86,13 +87,13 @@ impl Search {
         let mut length = self.faults.len();
         loop {
             length = length.min(self.faults.len()).div_ceil(2);
-            let mut start = 0;
-            while start < self.faults.len() {
+            // Late faults go first. They often come after the mistake, and depend most on the command's timing.
+            for end in (1..=self.faults.len()).rev().step_by(length.max(1)) {
                 let mut candidate = self.faults.clone();
-                candidate.drain(start..candidate.len().min(start + length));
+                candidate.drain(end.saturating_sub(length)..end);
                 match fails_reliably(command, &candidate).await? {
                     RerunOutcome::OutOfTime => return Ok(false),
-                    RerunOutcome::Other => start += length,
+                    RerunOutcome::Other => {}
                     RerunOutcome::SameFailure => {
                         command.report_progress(&format!("it still fails with {} of them", candidate.len()));
                         self.faults = candidate;
