@@ -111,7 +111,7 @@ impl FailedSeed<'_> {
                  something that an earlier run has left behind."
             ),
             Finding::Unreliable(tally) => format!(
-                "{}\nThat is too unreliable to shrink. Fixed client ids and a steady pace help.",
+                "{}\nThat is too unreliable to shrink. A later seed may fail more reliably, and fixed client ids help.",
                 repeated(tally)
             ),
             Finding::NotRepeatedByList(tally) => format!(
