@@ -25,6 +25,7 @@ producer.flush()
 if errors[0]:
     exec(sys.argv[1])
 """
+WRITE_WITH_RETRIES = WRITE_ONCE.replace('"retries": 0', '"retry.backoff.max.ms": 100')
 REFUSE_ALL = ["--chaos", "--seeds=3..5", "--faults=refused-write", "--fault-rate=1", "--topic=orders"]
 
 
@@ -69,7 +70,7 @@ def test_no_process_of_the_command_stays_behind(options, end, exit_code):
     until("the processes have ended", lambda: not any(map(is_running, pids)))
 
 
-@pytest.mark.parametrize("name", ["INT", "TERM", "KILL"])
+@pytest.mark.parametrize("name", ["INT", "TERM", "QUIT", "KILL"])
 def test_a_signal_reaches_the_command_while_the_broker_still_serves(name):
     script = f"""trap '"$SEEDLOG" node ping && exit 9' {name}; echo $$; while :; do sleep 600 & wait; done"""
     script = "echo $$; exec sleep 600" if name == "KILL" else script
@@ -83,7 +84,7 @@ def test_a_signal_reaches_the_command_while_the_broker_still_serves(name):
 def test_the_command_can_read_from_the_terminal():
     keyboard, terminal = pty.openpty()
     os.write(keyboard, b"7\n")
-    command = ["setsid", "--ctty", "--wait", *dev_command("--", "sh", "-c", "read code; exit $code")]
+    command = ["setsid", "--ctty", "--wait", *dev_command("--chaos", "--", "sh", "-c", "read code; exit $code")]
     assert subprocess.run(command, stdin=terminal, timeout=60).returncode == 7
 
 
@@ -114,16 +115,39 @@ def test_the_printed_command_repeats_exactly_the_remaining_fault():
     assert repeated.returncode == 5 and "injected 1 fault;" in repeated.stderr
 
 
-def test_a_hang_is_a_failure():
-    result = run_dev(*REFUSE_ALL, "--timeout=10s", "--shrink-time=0s", *write_once("signal.pause()"))
-    assert result.returncode == 124
+def test_a_listed_fault_that_never_happens_is_no_success():
+    result = run_dev("--chaos", "--only-fault=refused-write:Produce:1:renamed", *write_once("sys.exit(5)"))
+    assert result.returncode == 1 and 'Produce #1 of "renamed" never happened' in result.stderr
+
+
+def test_a_sweep_says_if_its_time_limit_has_ended_the_faults_early():
+    result = run_dev(*REFUSE_ALL, "--timeout=6s", "--", "sleep", "3.1")
+    assert result.returncode == 2 and "--timeout is too short" in result.stderr
+
+    options = ["--chaos", "--seeds=3..4", "--faults=overtaken-write", "--fault-rate=1", "--timeout=10s"]
+    result = run_dev(*options, "--", sys.executable, "-c", WRITE_WITH_RETRIES, "sys.exit(1)")
+    assert result.returncode == 0 and "with the seeds [3], the command ended without faults" in result.stderr
+
+
+def test_an_interrupted_sweep_shows_the_seed_and_its_output(tmp_path):
+    script = 'cd "$0"; if [ -e control ]; then echo stuck; touch seed; sleep 600; fi; touch control'
+    with running(*dev_command(*REFUSE_ALL, "--", "sh", "-c", script, tmp_path), stderr=subprocess.PIPE, text=True) as dev:
+        until("the seed runs", (tmp_path / "seed").exists)
+        dev.terminate()
+        assert "stuck\nseed 3, 0 faults: was ended by signal 15" in dev.stderr.read()
+        assert dev.wait(60) == 143
+
+
+def test_a_hang_is_a_failure(monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    result = run_dev(*REFUSE_ALL, "--timeout=10s", "--shrink-time=0s", *write_once("print('a' * 3); signal.pause()"))
+    assert result.returncode == 124 and "aaa\n" in result.stderr
     assert "With seed 3, the command did not end within 10s" in result.stdout and "no time to shrink" in result.stdout
 
 
 def test_a_command_that_faults_only_slow_down_does_not_hang():
-    write = WRITE_ONCE.replace('"retries": 0', '"retry.backoff.max.ms": 100')
     options = ["--chaos", "--faults=overtaken-write", "--fault-rate=1", "--timeout=10s"]
-    result = run_dev(*options, "--", sys.executable, "-c", write, "sys.exit(1)")
+    result = run_dev(*options, "--", sys.executable, "-c", WRITE_WITH_RETRIES, "sys.exit(1)")
     assert result.returncode == 0 and "the faults have ended after half of the time limit" in result.stderr
 
 

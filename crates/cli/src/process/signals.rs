@@ -1,4 +1,4 @@
-//! Waits for the signals that ask a process to stop.
+//! Waits for the signals that ask a process to stop, and for those that it passes on.
 
 use crate::failure::Failure;
 use std::ffi::c_int;
@@ -21,7 +21,6 @@ pub enum Signals {
 impl Signals {
     /// After this call the signals no longer end the process by themselves.
     pub fn install() -> Result<Signals, Failure> {
-        let install = |kind| signal(kind).map_err(|error| Failure::new(format!("cannot watch for signals: {error}")));
         Ok(Signals::OfProcess {
             interrupt: install(SignalKind::interrupt())?,
             terminate: install(SignalKind::terminate())?,
@@ -50,6 +49,35 @@ impl Signals {
             },
         }
     }
+}
+
+/// The signals whose meaning each program decides. A JVM prints its threads on SIGQUIT.
+pub struct OtherSignals {
+    quit: Signal,
+    user1: Signal,
+    user2: Signal,
+}
+
+impl OtherSignals {
+    pub fn install() -> Result<OtherSignals, Failure> {
+        Ok(OtherSignals {
+            quit: install(SignalKind::quit())?,
+            user1: install(SignalKind::user_defined1())?,
+            user2: install(SignalKind::user_defined2())?,
+        })
+    }
+
+    pub async fn next(&mut self) -> c_int {
+        seedlog_runtime::select! {
+            _ = self.quit.recv() => libc::SIGQUIT,
+            _ = self.user1.recv() => libc::SIGUSR1,
+            _ = self.user2.recv() => libc::SIGUSR2,
+        }
+    }
+}
+
+fn install(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| Failure::new(format!("cannot watch for signals: {error}")))
 }
 
 fn is_hangup_ignored() -> bool {

@@ -121,11 +121,12 @@ pub struct DevArgs {
           conflicts_with_all = ["faults", "fault_rate"], help_heading = "Faults")]
     pub only_faults: Vec<PlacedFault>,
 
-    /// How long --seeds may repeat a failed run to find the faults that matter
-    #[arg(long, value_name = "DURATION", default_value = "5m", requires = "seeds", help_heading = "Faults")]
-    pub shrink_time: Age,
+    /// How long --seeds may repeat a failed run to find the faults that matter [default: 5m, or 20 times the
+    /// failed run if that is longer]
+    #[arg(long, value_name = "DURATION", requires = "seeds", help_heading = "Faults")]
+    pub shrink_time: Option<Age>,
 
-    /// Kill the command after this time, and exit with 124. The faults end after half of it [default: none; with
+    /// End the command after this time, and exit with 124. The faults end after half of it [default: none; with
     /// --seeds, 2m plus four times the duration of the run without faults]
     #[arg(long, value_name = "DURATION", requires = "user_command")]
     pub timeout: Option<Age>,

@@ -9,7 +9,7 @@ use futures_util::future::{LocalBoxFuture, Shared};
 use seedlog_runtime::blocking;
 use std::ffi::{OsString, c_int};
 use std::fs::File;
-use std::io::{self, IsTerminal as _};
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
@@ -25,7 +25,7 @@ const NOT_FOUND: u8 = 127;
 pub enum Streams {
     /// The command shares our process group, so that it can read from the terminal and gets Ctrl-C from there.
     Terminal,
-    /// Like ours, but without input from a terminal, which would stop a process group in the background.
+    /// Like ours. The command has a process group of its own.
     Inherited,
     /// No input, and all output in this file.
     Captured(File),
@@ -54,13 +54,9 @@ impl CommandProcess {
         };
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).envs(variables.iter().cloned()).env(RUN_DIR_VARIABLE, run_dir);
-        match streams {
-            Streams::Inherited if io::stdin().is_terminal() => _ = command.stdin(Stdio::null()),
-            Streams::Terminal | Streams::Inherited => {}
-            Streams::Captured(file) => {
-                command.stdin(Stdio::null());
-                command.stdout(file.try_clone().map_err(failed)?).stderr(file.try_clone().map_err(failed)?);
-            }
+        if let Streams::Captured(file) = streams {
+            command.stdin(Stdio::null());
+            command.stdout(file.try_clone().map_err(failed)?).stderr(file.try_clone().map_err(failed)?);
         }
 
         let has_own_group = !matches!(streams, Streams::Terminal);

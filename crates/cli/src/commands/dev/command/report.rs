@@ -16,11 +16,14 @@ pub struct PassedSweep {
     seed_count: u64,
     /// Has all selected kinds, also those that never happened.
     counts: BTreeMap<FaultKind, u64>,
+    /// The seeds whose faults ended before the command did, because of the time limit.
+    pub seeds_cut_short: Vec<u64>,
 }
 
 impl PassedSweep {
     pub fn new(selected: Vec<FaultKind>) -> PassedSweep {
-        PassedSweep { seed_count: 0, counts: selected.into_iter().map(|kind| (kind, 0)).collect() }
+        let counts = selected.into_iter().map(|kind| (kind, 0)).collect();
+        PassedSweep { seed_count: 0, counts, seeds_cut_short: Vec::new() }
     }
 
     pub fn add_seed(&mut self, history: &FaultHistory) {
@@ -44,6 +47,11 @@ impl PassedSweep {
 
         for (kind, _) in self.counts.iter().filter(|(_, count)| **count == 0) {
             print_message("WARN", format_args!("warning: {kind} never happened; it applies to {}", kind.target_text()));
+        }
+        if !self.seeds_cut_short.is_empty() {
+            let what = "the command ended without faults, because they stop after half of the time limit";
+            let seeds = &self.seeds_cut_short;
+            print_message("WARN", format_args!("warning: with the seeds {seeds:?}, {what}; raise --timeout"));
         }
         Ok(exit_code)
     }
@@ -95,7 +103,7 @@ impl FailedSeed<'_> {
         let FailedSeed { seed, ending, .. } = self;
         let share = |tally: &Tally| format!("{} of {}", tally.failures, counted(tally.runs.into(), "run"));
         let repeated = |tally| format!("With seed {seed}, the command {ending}, and again in {}.", share(tally));
-        let more_time = "raise --shrink-time, or lower --timeout";
+        let more_time = "raise --shrink-time";
         match finding {
             Finding::Shrunk { faults, tally, is_minimal } => {
                 let count = counted(faults.len() as u64, "fault");

@@ -7,7 +7,7 @@ use crate::commands::dev::broker::DevBroker;
 use crate::commands::dev::chaos::Chaos;
 use crate::commands::dev::session::Audience;
 use crate::failure::Failure;
-use crate::process::signals::Signals;
+use crate::process::signals::{OtherSignals, Signals};
 use seedlog_runtime::{clock, select};
 use std::convert::Infallible;
 use std::ffi::c_int;
@@ -23,10 +23,13 @@ use tokio::sync::mpsc;
 
 /// The exit code of `timeout`.
 const TIMED_OUT: u8 = 124;
+/// How long a command that has timed out may take to flush its output, and to say where it hangs.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
 
 pub struct Runner<'a> {
     pub broker: &'a DevBroker<'a>,
     signals: Signals,
+    other_signals: OtherSignals,
     /// The first signal that this process has received.
     interruption: Option<c_int>,
 }
@@ -46,8 +49,8 @@ pub enum Ending {
 }
 
 impl<'a> Runner<'a> {
-    pub fn new(broker: &'a DevBroker<'a>, signals: Signals) -> Runner<'a> {
-        Runner { broker, signals, interruption: None }
+    pub fn new(broker: &'a DevBroker<'a>, signals: Signals) -> Result<Runner<'a>, Failure> {
+        Ok(Runner { broker, signals, other_signals: OtherSignals::install()?, interruption: None })
     }
 
     /// # Errors
@@ -109,7 +112,7 @@ impl<'a> Runner<'a> {
 
         let limit = time_limit.unwrap_or(Duration::MAX);
         let deadline = clock::now() + limit;
-        let mut calming = pin!(end_faults_after(limit / 2, chaos));
+        let mut calming = pin!(end_faults_after(time_with_faults(limit), chaos));
         loop {
             select! {
                 signal = self.signals.next_number() => match (streams, signal) {
@@ -121,6 +124,7 @@ impl<'a> Runner<'a> {
                         process.signal(signal);
                     }
                 },
+                signal = self.other_signals.next() => process.signal(signal),
                 // This comes before the exit, because the command may have seen its connection close.
                 Some(kill) = async { Some(chaos?.injector.next_kill().await) }, if self.interruption.is_none() => {
                     process.kill().await;
@@ -130,6 +134,8 @@ impl<'a> Runner<'a> {
                 }
                 status = process.exit_status() => return Ok(status.into()),
                 () = clock::sleep_until(deadline) => {
+                    process.signal(libc::SIGINT);
+                    let _ = clock::timeout(INTERRUPT_GRACE, process.exit_status()).await;
                     process.kill().await;
                     return Ok(Ending::TimedOut { after: limit });
                 }
@@ -140,6 +146,10 @@ impl<'a> Runner<'a> {
 }
 
 /// Faults slow a correct command down. It hangs only if it does not end without them either.
+pub fn time_with_faults(time_limit: Duration) -> Duration {
+    time_limit / 2
+}
+
 async fn end_faults_after(time: Duration, chaos: Option<&Chaos>) -> Infallible {
     clock::sleep(time).await;
     if let Some(chaos) = chaos {

@@ -10,7 +10,8 @@ use crate::failure::Failure;
 const REPEATS_MAX: u32 = 3;
 const REPEATED_FAILURES_MIN: u32 = 2;
 const RUNS_OF_CANDIDATE: u32 = 2;
-const RUNS_OF_RESULT: u32 = 5;
+/// These are new runs. Those that have selected the result would overstate how reliably it fails.
+const RUNS_OF_RESULT: u32 = 3;
 
 /// Runs the command again.
 pub trait Rerun {
@@ -66,7 +67,8 @@ pub async fn shrink(command: &mut impl Rerun, faults: Vec<InjectedFault>) -> Res
     if search.faults.is_empty() {
         return Ok(Finding::Flaky);
     }
-    let tally = count_failures(command, Some(&search.faults), search.tally, RUNS_OF_RESULT).await?;
+    let checked = count_failures(command, Some(&search.faults), Tally::default(), RUNS_OF_RESULT).await?;
+    let tally = if checked.runs > 0 { checked } else { search.tally };
     Ok(match tally {
         Tally { runs: 0, .. } => Finding::OutOfTime(of_seed),
         Tally { failures: 0, .. } => Finding::NotRepeatedByList(of_seed),
@@ -178,7 +180,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_faults_that_matter_remain() {
         let Finding::Shrunk { faults, tally, is_minimal } = finding(100, needs_7_and_31).await else { panic!() };
-        assert_eq!((numbers(&faults), tally, is_minimal), (vec![7, 31], Tally { failures: 5, runs: 5 }, true));
+        assert_eq!((numbers(&faults), tally, is_minimal), (vec![7, 31], Tally { failures: 3, runs: 3 }, true));
     }
 
     #[tokio::test]
