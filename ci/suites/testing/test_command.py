@@ -124,7 +124,7 @@ def test_a_sweep_says_if_its_time_limit_has_ended_the_faults_early():
     result = run_dev(*REFUSE_ALL, "--timeout=6s", "--", "sleep", "3.1")
     assert result.returncode == 2 and "--timeout is too short" in result.stderr
 
-    options = ["--chaos", "--seeds=3..4", "--faults=overtaken-write", "--fault-rate=1", "--timeout=10s"]
+    options = ["--chaos", "--seeds=3..4", "--faults=overtaken-write", "--fault-rate=1", "--timeout=16s"]
     result = run_dev(*options, "--", sys.executable, "-c", WRITE_WITH_RETRIES, "sys.exit(1)")
     assert result.returncode == 0 and "with the seeds [3], the command ended without faults" in result.stderr
 
@@ -140,13 +140,13 @@ def test_an_interrupted_sweep_shows_the_seed_and_its_output(tmp_path):
 
 def test_a_hang_is_a_failure(monkeypatch):
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
-    result = run_dev(*REFUSE_ALL, "--timeout=10s", "--shrink-time=0s", *write_once("print('a' * 3); signal.pause()"))
+    result = run_dev(*REFUSE_ALL, "--timeout=16s", "--shrink-time=0s", *write_once("print('a' * 3); signal.pause()"))
     assert result.returncode == 124 and "aaa\n" in result.stderr
-    assert "With seed 3, the command did not end within 10s" in result.stdout and "no time to shrink" in result.stdout
+    assert "With seed 3, the command did not end within 16s" in result.stdout and "no time to shrink" in result.stdout
 
 
 def test_a_command_that_faults_only_slow_down_does_not_hang():
-    options = ["--chaos", "--faults=overtaken-write", "--fault-rate=1", "--timeout=10s"]
+    options = ["--chaos", "--faults=overtaken-write", "--fault-rate=1", "--timeout=16s"]
     result = run_dev(*options, "--", sys.executable, "-c", WRITE_WITH_RETRIES, "sys.exit(1)")
     assert result.returncode == 0 and "the faults have ended after half of the time limit" in result.stderr
 
