@@ -5,8 +5,10 @@ import json
 import os
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 from urllib.request import Request, urlopen
 
 
@@ -16,7 +18,7 @@ class Dev:
     control_addr: str | None
     log_file: Path
 
-    def control(self, method: str, path: str, body: str = "") -> dict:
+    def control(self, method: str, path: str, body: str = "") -> Any:
         with urlopen(
             Request(f"http://{self.control_addr}{path}", body.encode(), method=method), timeout=30
         ) as response:
@@ -28,13 +30,14 @@ class Dev:
 
 
 @contextlib.contextmanager
-def seedlog_dev(*options: str):
+def seedlog_dev(*options: str) -> Iterator[Dev]:
     command = [os.environ["SEEDLOG"], "dev", "--rpc-port=0", "--http-addr=127.0.0.1:0", "--output=json", *options]
     with (
         tempfile.NamedTemporaryFile(prefix="dev-", suffix=".log", delete=False) as log,
         subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as process,
     ):
         try:
+            assert process.stdout
             line = process.stdout.readline()
             assert line, Path(log.name).read_text()
             ready = json.loads(line)

@@ -101,7 +101,11 @@ def test_a_sweep_without_any_fault_does_not_pass():
 
 def test_a_clean_sweep_counts_the_faults_and_warns_of_missing_kinds():
     result = run_dev(*REFUSE_ALL, "--faults=rebalance", "--output=json", *write_once("pass"))
-    assert json.loads(result.stdout) == {"result": "passed", "seeds": 2, "injected": {"rebalance": 0, "refused-write": 2}}
+    assert json.loads(result.stdout) == {
+        "result": "passed",
+        "seeds": 2,
+        "injected": {"rebalance": 0, "refused-write": 2},
+    }
     assert result.returncode == 0 and result.stderr.count("never happened") == 1
     assert "rebalance never happened" in result.stderr
 
@@ -131,7 +135,9 @@ def test_a_sweep_says_if_its_time_limit_has_ended_the_faults_early():
 
 def test_an_interrupted_sweep_shows_the_seed_and_its_output(tmp_path):
     script = 'cd "$0"; if [ -e control ]; then echo stuck; touch seed; sleep 600; fi; touch control'
-    with running(*dev_command(*REFUSE_ALL, "--", "sh", "-c", script, tmp_path), stderr=subprocess.PIPE, text=True) as dev:
+    with running(
+        *dev_command(*REFUSE_ALL, "--", "sh", "-c", script, tmp_path), stderr=subprocess.PIPE, text=True
+    ) as dev:
         until("the seed runs", (tmp_path / "seed").exists)
         dev.terminate()
         assert "stuck\nseed 3, 0 faults: was ended by signal 15" in dev.stderr.read()
