@@ -22,7 +22,7 @@ def copy() -> None:
             record = next_record(consumer)
             producer.begin_transaction()
             producer.produce("archive", record.value(), partition=0)
-            next_offset = TopicPartition("orders", record.partition(), record.offset() + 1)
+            next_offset = TopicPartition("orders", 0, (record.offset() or 0) + 1)
             producer.send_offsets_to_transaction([next_offset], consumer.consumer_group_metadata())
             producer.commit_transaction()
             if record.offset() == len(ORDERS) - 1:
