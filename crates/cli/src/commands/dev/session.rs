@@ -68,6 +68,9 @@ impl<'a> Session<'a> {
 
     /// Lets clients in, and reports that the broker is ready. The proxy and the demo run until the tasks are dropped.
     pub fn open(&self, nodes: &[RunningNode]) -> Result<Vec<Task<()>>, Failure> {
+        if let Some(chaos) = self.chaos.as_ref().filter(|_| !self.is_quiet()) {
+            chaos.print_seed();
+        }
         let private_addrs: Vec<SocketAddr> = nodes.iter().map(|node| on_this_machine(node.rpc_addr)).collect();
         let mut public_addrs = private_addrs.clone();
         let mut control_addr = None;
@@ -114,9 +117,6 @@ impl<'a> Session<'a> {
         }
         for what in self.settings.ignored() {
             print_message("WARN", format_args!("note: {what}"));
-        }
-        if let Some(chaos) = &self.chaos {
-            chaos.print_seed();
         }
         Ok(())
     }
