@@ -126,13 +126,14 @@ def test_a_burst_within_the_average_of_ten_seconds_is_not_throttled(topic):
         assert throttle_ms(node, topic, 2 * BURST_SECONDS * BYTES_PER_S) > 0
 
 
-def test_a_quota_holds_for_all_nodes_together(cluster, topic):
+def test_a_quota_holds_for_all_nodes_together(topic):
     def is_throttled(node) -> bool:
         with connect(node) as connection:
             return ask(connection, "Fetch", 8, replica_id=-1, topics=[])["throttle_time_ms"] > 0
 
-    cluster.seedlog("produce", "--topic", topic, input=b"x" * 900_000)
-    with quota(cluster, "--consumer-rate", 100) as leader:
+    # In the shared cluster, the client would still have the debt of earlier tests.
+    with SeedlogCluster(3) as cluster, quota(cluster, "--consumer-rate", 100) as leader:
+        cluster.seedlog("produce", "--topic", topic, input=b"x" * 900_000)
         cluster.seedlog("consume", "--topic", topic, "-n", 1, "--addr", leader.address)
         for node in cluster.nodes:
             until(f"{node} throttles the client, too", functools.partial(is_throttled, node))
