@@ -24,7 +24,7 @@ pub enum EventKind {
     Start,
     /// A disk operation.
     Disk,
-    /// A node purges entries, or removes or repairs a segment.
+    /// A node purges entries, or removes or repairs a segment. A bucket stores, loses or deletes a file.
     Storage,
     /// A node writes a log line, or becomes the leader.
     Log,
@@ -106,6 +106,7 @@ pub fn classify(line: &str) -> Option<(Subject, EventKind)> {
             let kind = if first == "the" { EventKind::Fault } else { EventKind::Read };
             Some((Subject::World, kind))
         }
+        "bucket" => Some((Subject::World, EventKind::Storage)),
         "trim" | "retention" | "topic" => Some((Subject::World, EventKind::Admin)),
         "entry" => Some((Subject::World, EventKind::Commit)),
         "reader:" => Some((Subject::World, EventKind::Read)),

@@ -30,6 +30,7 @@
 
 #![allow(clippy::disallowed_methods)]
 
+pub mod bucket;
 pub mod checks;
 pub mod event;
 pub mod health;

@@ -435,6 +435,7 @@ impl Host {
         let moves = self.moves.load(Ordering::Relaxed);
         let mut config = agent_config(self.number, &self.plan, &machine_config, level, moves);
         config.gossip_keys = self.key_file.clone();
+        config.tier = crate::workload::tiering::node_settings(&self.plan, &self.world);
         if let Some(policy) = &self.policy {
             config.acl = Some(policy.acl().await);
             let is_enabled = self.plan.workloads.get::<AccessControl>().is_some_and(|access| access.has_users);

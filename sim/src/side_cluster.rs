@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle, Runtime};
 use madsim::task::NodeId;
-use seedlog_agent::Agent;
+use seedlog_agent::{Agent, TierSettings};
 use seedlog_auth::Acl;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::{clock, sim};
@@ -56,6 +56,7 @@ pub struct Node {
     /// The feature level of a cluster that the node founds.
     pub founding_level: FeatureLevel,
     pub acl: Option<Acl>,
+    pub tier: Option<TierSettings>,
     plan: Arc<Plan>,
     world: World,
 }
@@ -75,6 +76,7 @@ impl Node {
                 ip,
                 founding_level: FeatureLevel::V0_3,
                 acl: None,
+                tier: None,
                 plan: plan.clone(),
                 world: world.clone(),
             }
@@ -124,11 +126,12 @@ impl Node {
     }
 
     async fn run_agent(self) {
-        let Node { number, disk, founding_level, acl, plan, world, .. } = self;
+        let Node { number, disk, founding_level, acl, tier, plan, world, .. } = self;
         let config = seedlog_agent::Config {
             level: FeatureLevel::V0_3,
             founding_level_max: founding_level,
             acl,
+            tier,
             ..config(&plan, number)
         };
         let agent = match Agent::start(config, Arc::new(disk)).await {

@@ -1,6 +1,7 @@
 //! [`Config`]: the settings of a node, their defaults and their valid ranges.
 
 use seedlog_auth::Acl;
+use seedlog_broker::TierSettings;
 use seedlog_gossip::Keys as GossipKeys;
 use seedlog_raft::{HEARTBEAT_MS, NodeConfig};
 use seedlog_runtime::disk::open_files_max;
@@ -104,6 +105,8 @@ pub struct Config {
     pub scrub_bytes_per_s: u64,
     /// The pause between two scrubs.
     pub scrub_pause: Duration,
+    /// The bucket for tiered storage. None: this node can neither enable tiering nor read evicted records.
+    pub tier: Option<TierSettings>,
     /// Keeps the traces of calls. Off by default.
     pub tracer: Tracer,
     /// What the program that runs the node adds to its diagnosis.
@@ -162,6 +165,7 @@ impl Config {
             reserve_grows: node.reserve_grows,
             scrub_bytes_per_s: node.scrub_bytes_per_s,
             scrub_pause: node.scrub_pause,
+            tier: None,
             tracer: node.tracer,
             program: None,
             schema_registry: None,
@@ -306,6 +310,9 @@ impl Config {
             seedlog_state::topics::TOPIC_PARTITIONS_MAX.into(),
         )?;
         check_range("group_retention", self.group_retention.as_secs(), 1, 100 * 365 * 24 * 3600)?;
+        if let Some(tier) = &self.tier {
+            check_range("tier_delete_delay", tier.delete_delay.as_secs(), 1, 100 * 365 * 24 * 3600)?;
+        }
         check_range("group_session_timeout", self.group_session_timeout.as_secs(), 1, 1800)?;
         if let Some(bytes) = self.rack.as_ref().map(String::len).filter(|bytes| *bytes > RACK_BYTES_MAX) {
             return Err(BadConfig::LongRack { bytes });

@@ -28,6 +28,7 @@ pub use data_dir::check_data_dir;
 pub use error::StartError;
 pub use gossip_keys::{BadKeyFile, watch_gossip_keys};
 pub use new_cluster::NewCluster;
+pub use seedlog_broker::TierSettings;
 pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
 pub use seedlog_raft::state_limits;
 pub use seedlog_raft::{

@@ -155,7 +155,7 @@ async fn start_node(
     let founding_level = founding_level.min(config.founding_level_max);
     let node_config = NodeConfig { founding_level, ..node_config(config, &data_dir, advertised, bootstrap) };
     let node = start_raft(disk, &data_dir, node_config, gossip.as_ref(), &endpoints, signals.node).await?;
-    let broker = Broker::start(node.clone());
+    let broker = Broker::start(node.clone(), config.tier.clone());
     if !bootstrap && node.membership().is_pristine() && gossip.is_none() {
         // The first start created the log, but was interrupted before it bootstrapped the cluster.
         node.shutdown().await;

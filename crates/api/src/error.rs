@@ -144,6 +144,15 @@ errors! {
     /// The requested records are damaged on this node and are being repaired. Read them from another node.
     #[error("this node is repairing its log; try another one: {what}")]
     BeingRepaired { what: String } = "BEING_REPAIRED", Unavailable, 503;
+    /// The requested records are only in tiered storage, and this node cannot use the bucket. Try again later.
+    #[error("{what}")]
+    TierUnavailable { what: String } = "TIER_UNAVAILABLE", Unavailable, 503;
+
+    /// The requested records are only in tiered storage, and their object is missing or damaged. Restore the object,
+    /// or continue after the offsets that `seedlog tier verify` lists.
+    #[error("{what}")]
+    EvictedRecordLost { what: String } = "EVICTED_RECORD_LOST", DataLoss, 500;
+
     /// The node is shutting down. Use another node.
     #[error("this node is shutting down; try another one")]
     ShuttingDown = "SHUTTING_DOWN", Unavailable, 503;
@@ -288,6 +297,7 @@ impl ApiError {
             | ApiError::NotReady { .. }
             | ApiError::Starting { .. }
             | ApiError::BeingRepaired { .. }
+            | ApiError::TierUnavailable { .. }
             | ApiError::ShuttingDown => {
                 details.push(RetryInfo { retry_delay: Some(RETRY_AFTER) }.pack());
             }

@@ -13,8 +13,7 @@ pub enum Error {
     Damaged { file: String, what: String },
     #[error("{file} is missing")]
     Missing { file: String },
-    #[error("{target} is not a valid backup target: {why}")]
-    BadTarget { target: String, why: String },
+
     #[error("{target} has no backup")]
     NoBackup { target: String },
     #[error("{target} has the chunks of a backup, but its manifest is missing: put it back, or use another target")]

@@ -121,9 +121,9 @@ pub async fn missed_between(previous: &mut Target, next: &mut Target) -> Result<
         && last_earlier.after.records < first.before.records
     {
         gaps.add(&last_earlier.read(previous).await?.after, &first.read(next).await?.before);
-        // A finished backup has all records that were live at its end.
+        // A finished backup has all records that were local at its end.
         for partition in last.read(next).await?.after.state.topics.partitions() {
-            gaps.fill_offsets(partition.id, &(partition.first_offset..partition.next_offset));
+            gaps.fill_offsets(partition.id, &(partition.local_start()..partition.next_offset));
         }
     }
     Ok(gaps.missed())

@@ -31,5 +31,7 @@ pub use offsets::PartitionRange;
 pub use restore::{RestorePlan, RestoreSummary, plan};
 pub use take::{BackupSummary, take};
 pub use target::Target;
+#[cfg(feature = "s3")]
+pub use target::s3::S3Bucket;
 pub use until::RestorePoint;
 pub use verify::{VerifiedBackup, VerifiedTopic, verify};

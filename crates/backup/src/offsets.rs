@@ -1,7 +1,7 @@
 //! Offset ranges with their topic name and partition number, for telling the user which records a backup lacks.
 
 use seedlog_state::State;
-use seedlog_state::topics::{PartitionId, PartitionState};
+use seedlog_state::topics::{PartitionId, PartitionState, Topics};
 use std::fmt;
 use std::ops::Range;
 
@@ -15,6 +15,12 @@ pub struct PartitionRange {
 }
 
 impl PartitionRange {
+    /// `None` if there is no such partition.
+    pub fn of(topics: &Topics, id: PartitionId, range: Range<u64>) -> Option<PartitionRange> {
+        let place = topics.topic_partition(id)?;
+        Some(PartitionRange { topic: topics.get(place.topic)?.name.to_string(), partition: place.number, range })
+    }
+
     /// Calls `range` for each partition in `state`, and returns the results that are not empty.
     pub(crate) fn per_partition(
         state: &State,

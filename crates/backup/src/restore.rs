@@ -16,11 +16,11 @@ use seedlog_runtime::blocking;
 use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
-use seedlog_state::Command;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use seedlog_state::settings::{ConfigKey, TopicChange};
 use seedlog_state::topics::{PartitionId, TopicInfo};
+use seedlog_state::{Command, State};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -180,21 +180,35 @@ impl RestorePlan<'_> {
         &self.summary.lacking
     }
 
-    /// Ends the log with commands that remove the limits of size and age from the cluster's defaults and all topics.
-    pub fn remove_retention(&mut self) {
-        if !self.last.after.state.topics.new_topic_settings().retention().keeps_all() {
-            let removed = [(ConfigKey::RetentionBytes, None), (ConfigKey::RetentionMs, None)];
-            self.append_command(&Command::SetTopicDefaults(removed.into()));
-        }
+    /// The state at the end of the restored log.
+    pub fn state(&self) -> &State {
+        &self.last.after.state
+    }
 
-        for topic in self.last.after.state.topics.infos() {
+    /// Ends the log with commands that remove the limits of size and age, also the local ones, from the cluster's
+    /// defaults and all topics.
+    pub fn remove_retention(&mut self) {
+        use ConfigKey::{LocalRetentionBytes, LocalRetentionMs, RetentionBytes, RetentionMs};
+        let keys = [RetentionBytes, RetentionMs, LocalRetentionBytes, LocalRetentionMs];
+        let defaults = self.state().topics.new_topic_settings().cluster_defaults;
+        let removed: BTreeMap<_, _> =
+            keys.into_iter().filter(|key| defaults.contains_key(key)).map(|key| (key, None)).collect();
+        if !removed.is_empty() {
+            self.append_command(&Command::SetTopicDefaults(removed));
+        }
+        for topic in self.state().topics.infos() {
+            let mut change = TopicChange::default();
             if !topic.settings.retention().keeps_all() {
-                let change =
-                    TopicChange::default().with(ConfigKey::RetentionBytes, -1).with(ConfigKey::RetentionMs, -1);
+                change = change.with(RetentionBytes, -1).with(RetentionMs, -1);
+            }
+            if !topic.settings.local_retention().keeps_all() {
+                change = change.with(LocalRetentionBytes, -1).with(LocalRetentionMs, -1);
+            }
+            if !change.configs.is_empty() {
                 self.append_command(&Command::SetTopic { topic: topic.id, change });
             }
         }
-        self.summary.topics = self.last.after.state.topics.infos();
+        self.summary.topics = self.state().topics.infos();
     }
 
     fn append_command(&mut self, command: &Command) {
@@ -235,11 +249,13 @@ impl RestorePlan<'_> {
     }
 }
 
-/// The records that the cluster had at `end`, and that a log from `start` to `end` does not have.
+/// The records that the cluster had at `end`, and that neither the bucket nor a log from `start` to `end` has.
 fn lacking_records(start: &Checkpoint, end: &Checkpoint) -> Vec<PartitionRange> {
     let whole_from: BTreeMap<_, _> = end.missing_records(start).into_iter().collect();
-    let lacking =
-        PartitionRange::per_partition(&end.state, |it| it.first_offset..whole_from.get(&it.id).copied().unwrap_or(0));
+    let topics = &end.state.topics;
+    let lacking = PartitionRange::per_partition(&end.state, |it| {
+        topics.tiered_end(it)..whole_from.get(&it.id).copied().unwrap_or(0)
+    });
     lacking.into_iter().map(|(_, offsets)| offsets).collect()
 }
 

@@ -22,6 +22,8 @@ pub struct VerifiedBackup {
     pub topics: Vec<VerifiedTopic>,
     /// The number of records that were appended and deleted between two backups.
     pub missed_records: u64,
+    /// The number of records that a restore takes from tiered storage.
+    pub evicted_records: u64,
     pub chunks: usize,
     pub bytes: u64,
 }
@@ -67,6 +69,7 @@ pub async fn verify(target: &mut Target) -> Result<VerifiedBackup, Error> {
         taken_ms: finished.time_ms,
         topics: contents.topics(&end.state),
         missed_records,
+        evicted_records: end.state.topics.kept_records() - end.state.topics.local_records(),
         chunks: chunks.len(),
         bytes,
     })

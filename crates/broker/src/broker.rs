@@ -4,6 +4,8 @@ use crate::access::AccessStore;
 use crate::groups::queue::CoordinatorQueue;
 use crate::groups::{Group, coordinator, forward};
 use crate::status::BrokerStatus;
+use crate::tier::admin::TierAdmin;
+use crate::tier::{NodeTier, TierSettings};
 use crate::topics::{self, Topics};
 use crate::transactions::Transaction;
 use crate::{cleaner, housekeeping};
@@ -26,15 +28,17 @@ struct BrokerInner {
     coordinator_queue: CoordinatorQueue,
     topic_change_permits: Arc<Semaphore>,
     status: Arc<BrokerStatus>,
+    tier: Arc<NodeTier>,
 }
 
 impl Broker {
     /// Starts the background tasks, which are active only while `node` is the leader and end when it stops. Call this
     /// once for each node.
-    pub fn start(node: Node) -> Broker {
+    pub fn start(node: Node, tier: Option<TierSettings>) -> Broker {
         let status = Arc::new(BrokerStatus::default());
         let (coordinator_queue, group_requests) = CoordinatorQueue::new();
-        node.spawn_restarting("housekeeping", housekeeping::run);
+        let delete_delay = tier.as_ref().map(|tier| tier.delete_delay);
+        node.spawn_restarting("housekeeping", move |node| housekeeping::run(node, delete_delay));
         node.spawn_until_stopped("cleaner", {
             let status = status.clone();
             move |node| cleaner::run(node, status.clone())
@@ -45,7 +49,8 @@ impl Broker {
         });
 
         let topic_change_permits = Arc::new(Semaphore::new(topics::CONCURRENT_CHANGES_MAX.get()));
-        Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status }) }
+        let tier = NodeTier::start(&node, tier, status.tier.clone());
+        Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status, tier }) }
     }
 
     /// Adds the service that other nodes call to the services of a listener.
@@ -92,7 +97,11 @@ impl Broker {
     }
 
     pub fn topics(&self) -> Topics {
-        Topics::new(self.node.clone(), self.inner.topic_change_permits.clone())
+        Topics::new(self.node.clone(), self.inner.tier.clone(), self.inner.topic_change_permits.clone())
+    }
+
+    pub fn tier(&self) -> TierAdmin<'_> {
+        TierAdmin { node: &self.node, tier: &self.inner.tier }
     }
 
     /// Returns a handle to the consumer group `name`, which need not exist.

@@ -28,8 +28,8 @@ struct UncountedTime {
     length_min: Duration,
 }
 
-/// Runs until the node stops.
-pub async fn run(node: Node) {
+/// Runs until the node stops. `delete_delay` is that of tiered storage.
+pub async fn run(node: Node, delete_delay: Option<Duration>) {
     let interval = node.config().retention_check;
     let mut uncounted: Option<UncountedTime> = None;
     let mut finder = TrimPointFinder::default();
@@ -40,6 +40,7 @@ pub async fn run(node: Node) {
             || applied.has_groups
             || applied.has_transactional_ids
             || applied.has_pending_erasure
+            || applied.has_tier_folder
             || applied.producer_bytes > node.config().limits.producer_bytes / 4
     };
 
@@ -57,7 +58,7 @@ pub async fn run(node: Node) {
                 Some(uncounted) if uncounted.term == term => uncounted,
                 other => other.insert(UncountedTime { term, since: clock::now(), length_min: Duration::ZERO }),
             };
-            count_time_if_due(&node, uncounted).await;
+            count_time_if_due(&node, uncounted, delete_delay).await;
             transactions.check(&node, term).await;
             expire_groups(&node, time_count_max(&node)).await;
             forget_producers(&node).await;
@@ -82,8 +83,8 @@ pub async fn run(node: Node) {
 /// Commits a time count if one is due.
 ///
 /// Time is counted even if no topic has an age limit, because one may be set later. On a full disk, it is counted only
-/// if that can lead to a trim, a compaction or an erasure.
-async fn count_time_if_due(node: &Node, uncounted: &mut UncountedTime) {
+/// if that can lead to a trim, an eviction, a compaction or an erasure.
+async fn count_time_if_due(node: &Node, uncounted: &mut UncountedTime, delete_delay: Option<Duration>) {
     let state = node.monitor().state();
     let erasure_ms = state.erasures.backup_wait_ms().filter(|_| state.erasures.is_pending());
     let shortest_age_ms =
@@ -91,7 +92,8 @@ async fn count_time_if_due(node: &Node, uncounted: &mut UncountedTime) {
     drop(state);
     let interval = shortest_age_ms
         .map_or(TIME_COUNT_INTERVAL_MAX, time_count_interval)
-        .min(time_count_interval(idle_ms_min(node)));
+        .min(time_count_interval(idle_ms_min(node)))
+        .min(delete_delay.map_or(Duration::MAX, |delay| time_count_interval(delay.as_millis() as u64)));
     let elapsed = uncounted.since.elapsed();
     if elapsed < interval.max(uncounted.length_min) || (shortest_age_ms.is_none() && node.monitor().is_disk_full()) {
         return;

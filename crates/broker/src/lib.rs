@@ -9,6 +9,7 @@
 //! - `access.rs`: reads and changes the users and ACL bindings.
 //! - `retention.rs`: trims the partitions that exceed their limits.
 //! - `cleaner/`: relocates and compacts records to free disk space, and to erase deleted records.
+//! - `tier/`: uploads records to a bucket, evicts them from the log, and deletes trimmed objects.
 //! - `housekeeping.rs`: the leader's loop that counts the time, and runs the retention and all expiries.
 
 mod access;
@@ -18,6 +19,7 @@ mod groups;
 mod housekeeping;
 mod retention;
 mod status;
+mod tier;
 mod topics;
 mod transactions;
 
@@ -27,7 +29,11 @@ pub use cleaner::compaction::{CompactionProblem, CompactionStatus};
 pub use cleaner::erasure::check_erasure_extents;
 pub use cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 pub use groups::Group;
+pub use seedlog_tier::{TierError, Verification, VerifyDepth};
 pub use status::{BrokerStatus, TooFewExtents};
+pub use tier::admin::TierAdmin;
+pub use tier::status::{TierDuty, TierStatus};
+pub use tier::{TierFailure, TierSettings};
 pub use topics::partition::Partition;
 pub use topics::produce::{PendingBatch, ProducedBatch};
 pub use topics::read::PartitionRead;

@@ -1,7 +1,8 @@
 //! Retention: the leader trims the partitions that exceed the size or age limit of their topic.
 //!
 //! Finding a partition's *trim point*, the first offset to keep, requires reading the log. [`TrimPointFinder`] caches
-//! earlier results, so that it reads only for partitions that may need a trim.
+//! earlier results, so that it reads only for partitions that may need a trim. It knows nothing about evicted records,
+//! so it trims them only together with a local one; `tier/expiry.rs` does the rest.
 
 use seedlog_log::{ReadError, Reader};
 use seedlog_raft::{Node, payload_bytes_max};
@@ -53,14 +54,14 @@ pub(crate) async fn trim_partitions(
     found.unreadable.map_or(Ok(()), |error| Err(error.into()))
 }
 
-/// The shortest age limit among the topics that have records.
+/// The shortest age limit, local or not, among the topics that have records.
 pub(crate) fn shortest_age_limit_ms(node: &Node) -> Option<u64> {
     let topics = node.monitor().state().topics;
     let has_records = |id: &u32| topics.partition(*id).is_some_and(|partition| partition.kept_records() > 0);
     let limits = topics.iter().filter_map(|topic| {
-        let age_ms_max = topic.settings.effective_retention().age_ms_max;
-        let applies = age_ms_max > 0 && topic.partitions.iter().any(has_records);
-        applies.then_some(age_ms_max)
+        let limits = [topic.settings.effective_retention(), topic.settings.local_retention()];
+        let age_ms_max = limits.into_iter().map(|limits| limits.age_ms_max).filter(|ms| *ms > 0).min()?;
+        topic.partitions.iter().any(has_records).then_some(age_ms_max)
     });
     limits.min()
 }
@@ -73,10 +74,10 @@ pub struct TrimPointFinder {
     cache: BTreeMap<PartitionId, PartitionCache>,
 }
 
-/// The results of earlier searches in one partition. They are valid until its first offset changes.
+/// The results of earlier searches in one partition. They are valid until its local start changes.
 #[derive(Default)]
 struct PartitionCache {
-    first_offset: u64,
+    local_start: u64,
     /// A lower bound for the index of the entry that appended the first record.
     first_index: u64,
     /// The input of the last size check, if that check found nothing to trim.
@@ -124,7 +125,7 @@ impl TrimPointFinder {
         let state = &applied.state;
         let index = applied.last.map_or(0, |last| last.index);
         self.cache
-            .retain(|id, cache| state.topics.partition(*id).is_some_and(|it| it.first_offset == cache.first_offset));
+            .retain(|id, cache| state.topics.partition(*id).is_some_and(|it| it.local_start() == cache.local_start));
         self.settled_at = applied.last;
 
         let mut found = TrimPoints::default();
@@ -132,15 +133,14 @@ impl TrimPointFinder {
             let retention = topic.settings.effective_retention();
             let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.aged_index(retention.age_ms_max) };
             let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
-            for partition in partitions.filter(|partition| partition.kept_records() > 0) {
-                let &PartitionState { id, first_offset, .. } = partition;
+            for partition in partitions.filter(|partition| partition.local_records() > 0) {
+                let (id, local_start) = (partition.id, partition.local_start());
                 let location = state.topics.location(id);
                 let partition_retention =
                     PartitionRetention { partition, location, bytes_max: retention.bytes_max, aged_index };
-                let cache =
-                    self.cache.entry(id).or_insert(PartitionCache { first_offset, ..PartitionCache::default() });
+                let cache = self.cache.entry(id).or_insert(PartitionCache { local_start, ..PartitionCache::default() });
                 match partition_retention.trim_point(reader, index, cache) {
-                    Ok(point) if point <= first_offset => continue,
+                    Ok(point) if point <= local_start => continue,
                     Ok(point) => found.points.push((id, point, retention)),
                     // A relocation has moved the records, and the next search finds them.
                     Err(ReadError::Trimmed { .. } | ReadError::Purged { .. }) => {}
@@ -155,8 +155,8 @@ impl TrimPointFinder {
 }
 
 impl PartitionRetention<'_> {
-    /// Returns the first offset to keep. If nothing needs trimming, the result is at or before the partition's first
-    /// offset. `index` is the index of the last applied entry.
+    /// Returns the first offset to keep. If nothing needs trimming, the result is at or before the partition's local
+    /// start. `index` is the index of the last applied entry.
     fn trim_point(&self, reader: &Reader, index: u64, cache: &mut PartitionCache) -> Result<u64, ReadError> {
         let by_age = self.age_point(reader, cache)?;
         let by_size = self.size_point(reader, index, cache)?;
@@ -169,8 +169,8 @@ impl PartitionRetention<'_> {
             return Ok(0);
         }
         let point = reader.trim_point_by_age(self.partition, &self.location, self.aged_index)?;
-        if point <= cache.first_offset {
-            cache.first_index = reader.index_of(&self.location, cache.first_offset)?;
+        if point <= cache.local_start {
+            cache.first_index = reader.index_of(&self.location, cache.local_start)?;
         }
         Ok(point)
     }
@@ -188,7 +188,7 @@ impl PartitionRetention<'_> {
             return Ok(0);
         }
         let point = reader.trim_point_by_size(self.partition, &self.location, index, bytes_max)?;
-        cache.passed_size_check = (point <= cache.first_offset).then_some(input);
+        cache.passed_size_check = (point <= cache.local_start).then_some(input);
         Ok(point)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::cleaner::compaction::CompactionStatus;
 use crate::cleaner::held_back::HeldBackSpace;
+use crate::tier::status::TierStatus;
 use seedlog_runtime::{Mutex, watch};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,12 +18,13 @@ pub struct TooFewExtents {
     pub(crate) allowed: u64,
 }
 
-/// Status information that is not replicated, and therefore available only on the leader.
+/// Status information that is not replicated. Most of it is available only on the leader.
 #[derive(Default)]
 pub struct BrokerStatus {
     pub(crate) held_back: watch::Sender<Option<HeldBackSpace>>,
     pub(crate) compaction: watch::Sender<CompactionStatus>,
     pub(crate) erasure_obstacle: Mutex<Option<TooFewExtents>>,
+    pub(crate) tier: Arc<Mutex<TierStatus>>,
     /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
     pub(crate) waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
 }
@@ -41,6 +43,10 @@ impl BrokerStatus {
     /// Why the erasure that is due cannot begin. `None` on a follower.
     pub fn erasure_obstacle(&self) -> Option<TooFewExtents> {
         *self.erasure_obstacle.lock()
+    }
+
+    pub fn tier(&self) -> TierStatus {
+        self.tier.lock().clone()
     }
 
     /// Like [`Group::waits_for_joins`](crate::Group::waits_for_joins), but does not ask the leader, so it is always

@@ -18,7 +18,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use command_line::other_tools;
 use command_line::{
     AclCommand, BackupCommand, Cli, ClientCommand, ClusterCommand, Command, DebugCommand, GroupCommand, NodeCommand,
-    QuotaCommand, TopicCommand, TransactionCommand, UserCommand,
+    QuotaCommand, TierCommand, TopicCommand, TransactionCommand, UserCommand,
 };
 use commands::{
     acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
@@ -116,6 +116,8 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Backup(BackupCommand::Create(args)) => runtime::run(backup::run(args, format)),
         Command::Backup(BackupCommand::Verify(args)) => runtime::run(backup::verify::run(args, format)),
         Command::Backup(BackupCommand::Restore(args)) => runtime::run(backup::restore::run(args, format)),
+        Command::Tier(TierCommand::Verify(args)) => runtime::run(commands::tier::verify(args, format)),
+        Command::Tier(TierCommand::Claim(args)) => runtime::run(commands::tier::claim(args, format)),
         Command::Node(NodeCommand::Verify(args)) => commands::node::verify::run(args, format),
         Command::Cluster(ClusterCommand::EraseDeleted(args)) => {
             runtime::run(cluster::erasure::erase_deleted(args, format))

@@ -4,10 +4,10 @@ use crate::client::Client;
 use crate::error::Error;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
-    BackupRequest, BackupResponse, DiagnoseRequest, DiagnoseResponse, EraseDeletedRequest, GetErasureRequest,
-    GetErasureResponse, RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest, ReportBackupRequest,
-    ScrubRequest, ScrubResponse, SetErasureDelayRequest, SetLogLevelsRequest, SurveyServersRequest,
-    SurveyServersResponse, TransferLeaderRequest,
+    BackupRequest, BackupResponse, ClaimTierRequest, DiagnoseRequest, DiagnoseResponse, EraseDeletedRequest,
+    GetErasureRequest, GetErasureResponse, RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest,
+    ReportBackupRequest, ScrubRequest, ScrubResponse, SetErasureDelayRequest, SetLogLevelsRequest,
+    SurveyServersRequest, SurveyServersResponse, TransferLeaderRequest, VerifyTierRequest, VerifyTierResponse,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
 
@@ -37,6 +37,39 @@ impl Client {
             progress(&response);
         }
         Err(Error::StreamEnded)
+    }
+
+    /// Has the node check that its bucket has all evicted records. With `read`, it also checks their checksums.
+    /// `progress` gets each response before the final one.
+    ///
+    /// # Errors
+    /// If the node cannot be reached, or cannot use the bucket.
+    pub async fn verify_tier(
+        &self,
+        read: bool,
+        mut progress: impl FnMut(&VerifyTierResponse),
+    ) -> Result<VerifyTierResponse, Error> {
+        let request = self.request(wire(VerifyTierRequest { read })?)?;
+        let responses = self.admin.clone().verify_tier(request).await.map_err(|status| self.error(status))?;
+        let mut responses = std::pin::pin!(wire_stream(responses.into_inner()));
+        while let Some(response) = responses.next().await {
+            let response = response.map_err(|status| self.error(status))?;
+            if response.done {
+                return Ok(response);
+            }
+            progress(&response);
+        }
+        Err(Error::StreamEnded)
+    }
+
+    /// Declares that no other cluster uses this one's folder in tiered storage, and that the folder is at the node's
+    /// `tier`. Returns the folder's URL. Call [`Client::verify_tier`] first.
+    ///
+    /// # Errors
+    /// If the node cannot use the bucket. It is safe to retry the call.
+    pub async fn claim_tier(&self) -> Result<String, Error> {
+        let call = |request| async { self.admin.clone().claim_tier(request).await };
+        Ok(self.unary(ClaimTierRequest {}, call).await?.folder_url)
     }
 
     /// Streams the committed entries of the node's log, starting at `from_index`, as raw protobuf messages. The crate

@@ -82,6 +82,7 @@ impl Error {
                     | ApiError::OtherCluster { .. }
                     | ApiError::Starting { .. }
                     | ApiError::BeingRepaired { .. }
+                    | ApiError::TierUnavailable { .. }
                     | ApiError::ShuttingDown
                     | ApiError::OutcomeUnknown
                     | ApiError::DiskFull { .. }

@@ -71,10 +71,10 @@ pub use seedlog_api::v1::{
     CheckAccessResponse, ClientUsage, CommitOffsetsRequest, ConfigChange, ConsumerStatus, DecodedData, DecodedRecord,
     DescribeTopicResponse, DiagnoseResponse, Fencing, Finding, GetErasureResponse, GetServersResponse,
     GetTopicDefaultsResponse, Gossip, Group, GroupMember, GroupPartition, GroupTopic, Header, HeldBack, LimitWarning,
-    ListClientsResponse, ListTopicsResponse, Liveness, MirrorConditions, Operation, Partition, PartitionOffset,
-    ProducerPosition, Quota, Record, ResourceType, Retention, Role, ScrubResponse, SearchRange, SearchRequest,
-    SearchResponse, Server, SetUserResponse, Setting, Share, SurveyServersResponse, Topic, TopicChange, TopicConfig,
-    TopicOffsets, Transaction, TransactionTopic, UnerasedMember, User,
+    ListClientsResponse, ListTopicsResponse, Liveness, LostOffsets, MirrorConditions, Operation, Partition,
+    PartitionOffset, ProducerPosition, Quota, Record, ResourceType, Retention, Role, ScrubResponse, SearchRange,
+    SearchRequest, SearchResponse, Server, SetUserResponse, Setting, Share, SurveyServersResponse, Topic, TopicChange,
+    TopicConfig, TopicOffsets, Transaction, TransactionTopic, UnerasedMember, User, VerifyTierResponse,
 };
 pub use seedlog_records::{
     Compression, DEFAULT_TOPIC, IN_FLIGHT_MAX, ProducerSequence, check_group_name, check_topic_name, partition_of_key,

@@ -19,7 +19,7 @@ pub struct CandidateRange {
 }
 
 impl Reader {
-    /// Returns the first `count_max` ranges from `from_offset` on that may contain a timestamp of at least
+    /// Returns the first `count_max` local ranges from `from_offset` on that may contain a timestamp of at least
     /// `timestamp_ms`. `partition` and `location` must come from the state after the committed entry `index`.
     ///
     /// # Errors
@@ -35,7 +35,7 @@ impl Reader {
     ) -> Result<Vec<CandidateRange>, ReadError> {
         self.segments.with_table(|table| {
             let mut found = Vec::new();
-            let mut next = from_offset.max(partition.first_offset);
+            let mut next = from_offset.max(partition.local_start());
             // Adds the range up to `end_offset` if it may contain a match, and returns whether the search is complete.
             let mut add = |end_offset: u64, timestamp_ms_max: u64| {
                 if next < end_offset && timestamp_ms_max >= timestamp_ms {
@@ -55,7 +55,7 @@ impl Reader {
             let end_before = |at| self.segments.end_before(table, at, partition.id);
             let skipped = try_partition_point(0..begun, begun, |at| {
                 let end = end_before(at)?;
-                Ok(end.timestamp_ms_max < timestamp_ms || end.next_offset <= from_offset.max(partition.first_offset))
+                Ok(end.timestamp_ms_max < timestamp_ms || end.next_offset <= from_offset.max(partition.local_start()))
             })?;
             let first = skipped.saturating_sub(1);
             for at in first..begun {

@@ -26,6 +26,7 @@ mod find;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod identity;
+mod object;
 mod offset_table;
 mod open;
 mod probes;
@@ -56,6 +57,7 @@ pub use data_dir::DataDir;
 pub use deferred::DeferredWrite;
 pub use error::{Damage, OpenError, ReadError, WriteError};
 pub use identity::{Identity, RAFT_GROUP};
+pub use object::{ObjectBody, ObjectRecords, UploadStart};
 pub use open::{OpenedLog, RecoverySummary, open};
 pub use probes::{AppliedUpTo, WrittenEntry};
 pub use purge::PurgedFiles;

@@ -70,21 +70,21 @@ impl LiveRange {
     }
 }
 
-/// Caches the approximate byte position of each partition's trim point. The estimate in [`PartitionState::kept_bytes`]
+/// Caches the approximate byte position of each partition's local start. The estimate in [`PartitionState::kept_bytes`]
 /// is too coarse: with records of different sizes, relocation might never begin or never end.
 #[derive(Debug, Default)]
 pub struct TrimmedBytes(BTreeMap<PartitionId, TrimPoint>);
 
 #[derive(Debug)]
 struct TrimPoint {
-    first_offset: u64,
+    local_start: u64,
     revision: u64,
     bytes_before: BytePosition,
 }
 
 impl TrimPoint {
     fn is_current(&self, partition: &PartitionState) -> bool {
-        self.first_offset == partition.first_offset && self.revision == partition.compaction.revision
+        self.local_start == partition.local_start() && self.revision == partition.compaction.revision
     }
 }
 
@@ -140,7 +140,7 @@ impl LiveRangeCollector<'_> {
                     last.bytes = last.bytes.saturating_add(bytes);
                 }
                 _ => {
-                    let offsets = offsets.start.max(partition.first_offset)..offsets.end;
+                    let offsets = offsets.start.max(partition.local_start())..offsets.end;
                     let merged = merged.clone();
                     self.live_ranges.push(LiveRange { partition: partition.id, offsets, bytes, merged });
                 }
@@ -177,7 +177,7 @@ impl Reader {
         extents_max: usize,
         trimmed: &mut TrimmedBytes,
     ) -> Result<SpaceUsage, ReadError> {
-        let with_records = topics.partitions().filter(|partition| partition.kept_records() > 0);
+        let with_records = topics.partitions().filter(|partition| partition.local_records() > 0);
         let (oldest_segment_end_index, ends_after_oldest, log_bytes) = self.segments.with_table(|table| {
             let second_segment = table.segments[..table.count_begun_by(index)].get(1);
             let mut ends = Vec::new();
@@ -202,13 +202,13 @@ impl Reader {
 
         let mut live_bytes = topics.extent_count() as u64 * EXTENT_OVERHEAD_BYTES;
         for (partition, end) in with_records.zip(ends_after_oldest) {
-            let &PartitionState { id, first_offset, .. } = partition;
+            let (id, local_start) = (partition.id, partition.local_start());
             let trimmed_bytes = match trimmed.0.get(&id) {
                 Some(known) => known.bytes_before,
-                None => self.bytes_before_offset(&topics.location(id), first_offset, Precision::Estimated)?,
+                None => self.bytes_before_offset(&topics.location(id), local_start, Precision::Estimated)?,
             };
             let revision = partition.compaction.revision;
-            trimmed.0.insert(id, TrimPoint { first_offset, revision, bytes_before: trimmed_bytes });
+            trimmed.0.insert(id, TrimPoint { local_start, revision, bytes_before: trimmed_bytes });
 
             live_bytes = live_bytes.saturating_add(partition.bytes_after(trimmed_bytes));
             collector.add(partition, end, trimmed_bytes);

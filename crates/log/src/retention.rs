@@ -62,7 +62,7 @@ impl Reader {
         Ok(by_extents.max(by_segments))
     }
 
-    /// The offset after the partition's last record in an entry before `aged_index`, or its trim point.
+    /// The offset after the partition's last record in an entry before `aged_index`, or its local start.
     ///
     /// # Errors
     /// If the segment of this entry, or a later one, is damaged. Damage in older segments does not stop the retention.
@@ -76,7 +76,7 @@ impl Reader {
             Some(at) => Ok(self.segments.end_before(table, at, partition.id)?.next_offset),
             None => Ok(0),
         })?;
-        let offsets = before_segment.max(partition.first_offset)..partition.next_offset;
+        let offsets = before_segment.max(partition.local_start())..partition.next_offset;
         self.skip_while(location, offsets, |header| header.id.index < aged_index)
     }
 
@@ -103,7 +103,7 @@ impl Reader {
 
         self.segments.with_table(|table| {
             let can_begin = |at| {
-                for partition in topics.partitions().filter(|partition| partition.kept_records() > 0) {
+                for partition in topics.partitions().filter(|partition| partition.local_records() > 0) {
                     let end = self.segments.end_before(table, at, partition.id)?;
                     if topics.first_unrelocated_offset(partition) < end.next_offset {
                         return Ok(false);

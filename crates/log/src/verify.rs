@@ -175,11 +175,11 @@ fn summarize_end(disk: &dyn Disk, dir: &Path, checked: &CheckedLog) -> Result<Lo
     for (id, first_offset) in after.missing_records(first) {
         if let Some(partition) = topics.partition(id)
             && let Some(topic) = topics.get(partition.topic)
+            && first_offset > topics.tiered_end(partition)
         {
-            *lacking.entry(topic.name.to_string()).or_default() += first_offset.saturating_sub(partition.first_offset);
+            *lacking.entry(topic.name.to_string()).or_default() += first_offset - topics.tiered_end(partition);
         }
-        // The result is only the new trim point, or `None` for a deleted partition, which needs no trim.
-        _ = topics.trim(id, first_offset);
+        topics.give_up(id, first_offset);
     }
 
     // Count the committed records: take the segment in which the committed entries end, and replay its committed part

@@ -150,6 +150,8 @@ pub enum CutoverObstacle {
          the time at which they were copied"
     )]
     TimestampsWouldChange { topic: String, feature_level: u32 },
+    #[error("{topic:?} has become compacted at the source, and its copy uses tiered storage")]
+    TieredCopyOfCompacted { topic: String },
     #[error("the {group_type} group {group:?} has members at the source, and may read the selected topics")]
     OpaqueGroup { group: String, group_type: String },
     #[error("the destination has copied offsets that the source has deleted since, in the groups {groups:?}")]

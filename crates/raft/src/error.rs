@@ -99,6 +99,11 @@ pub enum ReadError {
     /// The live repair will restore the records. Other nodes have them now.
     #[error("this node is repairing its log; try another one: {0}")]
     BeingRepaired(seedlog_log::ReadError),
+    /// The records are evicted, and this node cannot use the bucket now.
+    #[error("this node cannot read from tiered storage now; `seedlog status` says why")]
+    TierUnavailable,
+    #[error("the record at offset {offset} is missing from tiered storage, or damaged; see `seedlog tier verify`")]
+    EvictedRecordLost { offset: u64 },
     #[error("this node is not the leader")]
     NotLeader { leader: Option<LeaderHint> },
     #[error("cannot reach a majority of the voters: {reason}")]

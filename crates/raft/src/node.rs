@@ -95,6 +95,10 @@ impl Node {
         Node { owner, ..self }
     }
 
+    pub fn owner(&self) -> &ResourceOwner {
+        &self.owner
+    }
+
     /// Waits until the node has stopped, and returns the reason.
     pub async fn stopped(&self) -> StopReason {
         self.group.process.stop.stopped().await

@@ -15,6 +15,7 @@ compile_error!("seedlog runs on Linux and macOS. On Windows, build it in WSL: ht
 pub mod accept;
 mod blocking;
 mod blocking_limit;
+pub mod bucket;
 pub mod buggify;
 pub mod clock;
 #[cfg(not(madsim))]

@@ -118,6 +118,8 @@ methods!(
     EraseDeleted,
     GetErasure,
     SetErasureDelay,
+    VerifyTier,
+    ClaimTier,
     SetLogLevels,
     Diagnose,
     Scrub,
@@ -143,7 +145,7 @@ impl Method {
 
     /// Whether the response is a long stream, whose duration says nothing about the node's latency.
     fn is_long_running_stream(self) -> bool {
-        matches!(self, Method::ConsumeStream | Method::Scrub | Method::Backup)
+        matches!(self, Method::ConsumeStream | Method::Scrub | Method::VerifyTier | Method::Backup)
     }
 }
 

@@ -83,7 +83,10 @@ fn from_refusal(refusal: Refusal, name: String) -> ApiError {
         }
         Refusal::BatchTooLarge { bytes, max } => ApiError::BatchTooLarge { bytes, max },
         Refusal::Topic(
-            bad @ (BadTopic::ConfigBytes { .. } | BadTopic::CompactionLag { .. } | BadTopic::DefaultCompacted),
+            bad @ (BadTopic::ConfigBytes { .. }
+            | BadTopic::CompactionLag { .. }
+            | BadTopic::DefaultCompacted
+            | BadTopic::TieredAndCompacted),
         ) => ApiError::InvalidConfig { what: bad.to_string() },
         Refusal::Topic(bad) => ApiError::TopicRefused { what: bad.to_string() },
         Refusal::Group(BadGroup::Unknown) => ApiError::UnknownGroup { name },
@@ -129,6 +132,8 @@ pub fn from_read_error(error: ReadError, topic: &str, bookmark: Option<Bookmark>
         }
         ReadError::Stopped(reason) => stopped(reason),
         ReadError::BeingRepaired(error) => ApiError::BeingRepaired { what: error.to_string() },
+        ReadError::TierUnavailable => ApiError::TierUnavailable { what: error.to_string() },
+        ReadError::EvictedRecordLost { .. } => ApiError::EvictedRecordLost { what: error.to_string() },
         ReadError::Log(error) => from_log_error(error),
     }
 }

@@ -8,6 +8,7 @@ use crate::groups::GroupChange;
 use crate::owners::PrincipalId;
 use crate::quotas::QuotaChange;
 use crate::settings::{ConfigKey, Retention, TopicChange};
+use crate::tier::TierChange;
 use crate::topics::{PartitionId, TopicId};
 use crate::transactions::TransactionChange;
 use crate::{FeatureLevel, codec};
@@ -106,6 +107,8 @@ pub enum Command {
     SetTopicDefaults(BTreeMap<ConfigKey, Option<String>>),
     /// Needs level 7.
     Erasure(ErasureChange),
+    /// Needs level 7.
+    Tier(TierChange),
     /// A no-op that belongs to the next feature level. The simulation uses it to verify that a node never receives a
     /// format that it does not support.
     #[cfg(feature = "next_version")]
@@ -113,7 +116,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 22 } else { 21 };
+const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 23 } else { 22 };
 
 /// Returns the variant number of an encoded command if this version does not know it.
 pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -125,6 +128,8 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::RaiseLevel { level, .. } => *level,
+            Command::Tier(_) => FeatureLevel::V0_3,
+            _ if self.enables_tiering() => FeatureLevel::V0_3,
             Command::SetQuotas(_)
             | Command::SetTopicDefaults(_)
             | Command::Group { change: GroupChange::UpdateMembers(_), .. } => FeatureLevel::V0_2,
@@ -179,9 +184,23 @@ impl Command {
             | Command::Access(_)
             | Command::SetQuotas(_)
             | Command::Erasure(_)
+            | Command::Tier(_)
             | Command::NewRun { .. } => false,
             #[cfg(feature = "next_version")]
             Command::Next => false,
+        }
+    }
+
+    /// Whether the command sets `remote.storage.enable=true`, for a topic or as the cluster's default.
+    pub fn enables_tiering(&self) -> bool {
+        match self {
+            Command::CreateTopic { settings: change, .. } | Command::SetTopic { change, .. } => {
+                change.enables_tiering()
+            }
+            Command::SetTopicDefaults(changes) => {
+                changes.get(&ConfigKey::RemoteStorage).is_some_and(|value| value.as_deref() == Some("true"))
+            }
+            _ => false,
         }
     }
 

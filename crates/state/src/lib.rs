@@ -25,6 +25,7 @@ mod schema;
 mod sequence_row;
 pub mod settings;
 mod state_machine;
+pub mod tier;
 pub mod topics;
 pub mod transactions;
 

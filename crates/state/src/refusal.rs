@@ -154,6 +154,9 @@ pub enum BadTopic {
     Reserved,
     #[error("the topic `default` cannot be compacted: its clients expect consecutive offsets")]
     DefaultCompacted,
+    /// Needs level 7.
+    #[error("a compacted topic cannot have remote.storage.enable=true, or records in tiered storage")]
+    TieredAndCompacted,
 }
 
 /// Why users, ACL bindings or quotas cannot be changed.

@@ -16,6 +16,7 @@ use crate::quotas::{EntityName, QuotaKind, Quotas};
 use crate::refusal::{BadAccess, BadGroup, BadTopic, BadTransaction, Refusal};
 use crate::retention::EntryAges;
 use crate::settings::{ConfigChange, ConfigKey, Settings, TopicChange};
+use crate::tier::{TierChange, TierSection};
 use crate::topics::Topics;
 use crate::transactions::{TransactionChange, TransactionEnding, TransactionStatus, Transactions};
 use crate::{Command, Outcome};
@@ -63,6 +64,7 @@ fn registry() -> Registry {
     trace_enum::<EntityName>(&mut tracer, "EntityName");
     trace_enum::<QuotaKind>(&mut tracer, "QuotaKind");
     trace_enum::<ErasureChange>(&mut tracer, "ErasureChange");
+    trace_enum::<TierChange>(&mut tracer, "TierChange");
     trace_enum::<Command>(&mut tracer, "Command");
     trace_enum::<BadAccess>(&mut tracer, "BadAccess");
     trace_enum::<BadGroup>(&mut tracer, "BadGroup");
@@ -83,6 +85,7 @@ fn registry() -> Registry {
         CreatorsSection,
         Quotas,
         Erasures,
+        TierSection,
     );
     tracer.trace_simple_type::<Sections>().unwrap();
     tracer.registry().expect("each enum needs a call of `trace_enum`")

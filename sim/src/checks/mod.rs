@@ -45,7 +45,7 @@ type Check = fn(&History) -> Result<(), Violation>;
 /// The check that a scenario still has the events that it expects.
 pub const SITUATION: &str = "situation";
 
-pub const ALL: [(&str, Check); 37] = [
+pub const ALL: [(&str, Check); 38] = [
     ("topics", checked_elsewhere),
     ("access", checked_elsewhere),
     ("acked survives", acked_survives::check),
@@ -56,6 +56,7 @@ pub const ALL: [(&str, Check); 37] = [
     ("retention", retention::check),
     ("space", checked_elsewhere),
     ("erased", checked_elsewhere),
+    ("tier", checked_elsewhere),
     ("table", checked_elsewhere),
     ("small", checked_elsewhere),
     ("atomic", checked_elsewhere),

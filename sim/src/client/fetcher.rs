@@ -89,6 +89,8 @@ pub fn describe_failed_read(client: u32, place: TopicPartition, offset: u64, err
 pub fn check_failed_read(world: &World, called_ns: u64, what: String, error: &Error) {
     if matches!(error, Error::Server(ApiError::Internal { .. })) && world.are_disks_sound_since(called_ns) {
         world.fail("acked survives", format!("without a disk fault, {what}"));
+    } else if matches!(error, Error::Server(ApiError::EvictedRecordLost { .. })) {
+        world.fail("acked survives", what);
     } else if error.out_of_range().is_none() {
         world.event(what);
     }

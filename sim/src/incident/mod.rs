@@ -10,6 +10,7 @@ mod narrow_races;
 mod paused_node;
 mod restore;
 mod slow_nodes;
+mod tiering;
 
 use crate::machine::address;
 use crate::messages;
@@ -95,6 +96,10 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
             plan.config.segment_bytes_max = plan.config.reserve_bytes;
         }
         IncidentKind::SlowFollower | IncidentKind::SlowReplacement => plan.config.segment_bytes_max = 32 << 10,
+        IncidentKind::SharedTier | IncidentKind::MovedTier | IncidentKind::DamagedTier => {
+            plan.config.segment_bytes_max = 8 << 10;
+        }
+        IncidentKind::TierOutage => plan.config.segment_bytes_max = plan.config.reserve_bytes,
         IncidentKind::SlowSnapshots => {
             plan.network.latency_ms_min = 20;
             plan.network.latency_ms_max = 25;
@@ -111,6 +116,12 @@ async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult 
     if matches!(kind, IncidentKind::Migration | IncidentKind::MoveFromSeedlog) {
         migration::destination::draw_founding_level(&mut context);
     }
+    if matches!(
+        kind,
+        IncidentKind::SharedTier | IncidentKind::MovedTier | IncidentKind::DamagedTier | IncidentKind::TierOutage
+    ) {
+        tiering::configure_nodes(&mut context);
+    }
     context.nodes.iter().for_each(Node::start);
     wait_until_ready(&context.nodes).await?;
     let script = match kind {
@@ -124,6 +135,10 @@ async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult 
         IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(context).boxed(),
         IncidentKind::BusyTable => busy_table::play(context).boxed(),
         IncidentKind::MirrorGap => mirror_gap::play(context).boxed(),
+        IncidentKind::SharedTier => tiering::shared::play(context).boxed(),
+        IncidentKind::MovedTier => tiering::bucket::moved(context).boxed(),
+        IncidentKind::DamagedTier => tiering::bucket::damaged(context).boxed(),
+        IncidentKind::TierOutage => tiering::bucket::outage(context).boxed(),
         IncidentKind::Restore => restore::play(context).boxed(),
         IncidentKind::Migration => migration::play(context).boxed(),
         IncidentKind::MoveFromSeedlog => migration::from_seedlog::play(context).boxed(),

@@ -61,13 +61,17 @@ impl Model {
         self.is_compacted(id) || self.partitions.get(&id).is_some_and(|it| it.has_transactions && !it.is_deleted)
     }
 
-    /// An upper bound on the bytes that the live records of all partitions take in segments.
+    /// An upper bound on the bytes that the live and local records of all partitions take in segments.
     pub fn live_bytes(&self) -> u64 {
         let bytes_of = |(id, partition): (&PartitionId, &Partition)| {
             if self.has_layout(*id) {
                 partition.frame_bytes()
             } else {
-                partition.live().map(|it| RECORD_OVERHEAD_BYTES + it.record.encoded_len() as u64).sum()
+                partition
+                    .live()
+                    .filter(|it| !partition.is_evicted(it.record.offset))
+                    .map(|it| RECORD_OVERHEAD_BYTES + it.record.encoded_len() as u64)
+                    .sum()
             }
         };
         self.partitions.iter().map(bytes_of).sum()
@@ -167,7 +171,7 @@ impl Partition {
     }
 
     fn frame_bytes(&self) -> u64 {
-        self.layout.frames.range(self.start()..).map(|(_, frame)| frame.bytes).sum()
+        self.layout.frames.range(self.local_start()..).map(|(_, frame)| frame.bytes).sum()
     }
 
     pub(super) fn mismatch(&self, check: &'static str, offset: u64, what: &str) -> Mismatch {
@@ -258,7 +262,7 @@ impl Partition {
 
         // After a trim, the nodes have only an estimate.
         let bytes = self.frame_bytes();
-        if self.start() == 0 && state.kept_bytes != bytes {
+        if self.local_start() == 0 && state.kept_bytes != bytes {
             let what = format!("the nodes count {} bytes for {}, which has {bytes}", state.kept_bytes, self.name);
             return Err(Mismatch { check: "small", what });
         }

@@ -50,7 +50,10 @@ impl Model {
             let topic = &self.topics[&partition.topic];
             let Some(limits) = topic.now().as_ref().map(Topic::retention) else { continue };
             let set_ns = topic.holds_since(|it| it.as_ref().map(Topic::retention) == Some(limits)).unwrap_or(now_ns);
-            check_limits(partition, limits, now_ns, set_ns.max(working_ns), segment_bytes)
+            let since_ns = set_ns.max(working_ns);
+            let evicted_since_ns = self.bucket_works_since_ns.map_or(now_ns, |works_ns| works_ns.max(since_ns));
+            check_limits(partition, limits, now_ns, since_ns, segment_bytes)
+                .and_then(|()| check_evicted_age(partition, limits, now_ns, evicted_since_ns))
                 .map_err(|what| Mismatch { check: "retention", what })?;
         }
 
@@ -85,6 +88,20 @@ impl Model {
     }
 }
 
+/// Retention trims whole objects, so only the last evicted record has a deadline.
+fn check_evicted_age(partition: &Partition, limits: Retention, now_ns: u64, since_ns: u64) -> Result<(), String> {
+    let evicted = partition.start()..partition.local_start();
+    let Some((offset, last)) = partition.records.range(evicted).next_back() else { return Ok(()) };
+    let waited_ns = now_ns.saturating_sub(last.at_ns.max(since_ns));
+    if limits.age_ms_max > 0 && waited_ns > noticed_within_ns(limits.age_ms_max).saturating_add(APPLIED_WITHIN_NS) {
+        return Err(format!(
+            "a working leader still has the evicted offset {offset} of {}: {limits:?}",
+            partition.name
+        ));
+    }
+    Ok(())
+}
+
 /// Checks that the partition is within `limits`, which the leader has been able to apply since `since_ns`.
 fn check_limits(
     partition: &Partition,
@@ -93,7 +110,8 @@ fn check_limits(
     since_ns: u64,
     segment_bytes: u64,
 ) -> Result<(), String> {
-    let Some(first) = partition.live().next() else { return Ok(()) };
+    let local = || partition.live().filter(|it| !partition.is_evicted(it.record.offset));
+    let Some(first) = local().next() else { return Ok(()) };
     let is_stable = |first_open: &Option<u64>| first_open.is_none_or(|offset| offset > first.record.offset);
     let Some(stable_ns) = partition.first_open.holds_since(is_stable) else { return Ok(()) };
     let waited_ns = |committed_ns: u64| now_ns - committed_ns.max(since_ns).max(stable_ns);
@@ -111,7 +129,7 @@ fn check_limits(
     // Compaction shrinks batches, and puts the records of many segments into one extent.
     if limits.bytes_max > 0 && partition.layout.revision == 0 {
         // A size limit trims whole segments.
-        let settled = partition.live().take_while(|it| waited_ns(it.at_ns) > APPLIED_WITHIN_NS);
+        let settled = local().take_while(|it| waited_ns(it.at_ns) > APPLIED_WITHIN_NS);
         let bytes: u64 = settled.map(|it| it.batch_bytes).sum();
         if bytes > limits.bytes_max + segment_bytes {
             return Err(overdue(format!("{bytes} bytes follow it and the limit is {}", limits.bytes_max)));

@@ -14,6 +14,7 @@ mod partition;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tier;
 mod topics;
 mod transactions;
 mod versions;
@@ -61,6 +62,10 @@ pub struct Model {
     /// In bytes per second.
     pub quotas: Versions<BTreeMap<(QuotaEntity, QuotaKind), u64>>,
     pub compaction_rest: CompactionRest,
+    /// Since when the leader can have trimmed evicted records without an obstacle. `None` while the bucket has faults.
+    pub bucket_works_since_ns: Option<u64>,
+    /// Whether a leader has missed an object that the state had.
+    pub has_uploaded_again: bool,
     /// By node: the index after its last applied entry.
     applied: BTreeMap<u32, Versions<u64>>,
     group_retention_ms: u64,
@@ -218,6 +223,7 @@ impl Model {
             Command::SetQuotas(changes) => self.change_quotas(changes),
             Command::NewRun { run_id } => self.events.push(format!("begins run {run_id:016x}")),
             Command::Erasure(change) => self.events.push(format!("changes the erasures: {change:?}")),
+            Command::Tier(change) => self.change_tier(&change, &proposed.written)?,
             _ => {}
         }
         Ok(())

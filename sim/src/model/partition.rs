@@ -12,6 +12,9 @@ pub struct Partition {
     pub name: String,
     pub topic: String,
     pub is_deleted: bool,
+    pub deleted_ns: Option<u64>,
+    /// Only the bucket has the records before this offset.
+    pub evicted_end: u64,
     /// From the first offset that is not trimmed to the end.
     pub offsets: Versions<Range<u64>>,
     /// Whether retention has set the current start, and not a client.

@@ -84,7 +84,7 @@ impl Model {
     pub fn check_purge(&self, end_index: u64) -> Result<(), String> {
         for partition in self.partitions.values() {
             if let Some(ModelRecord { record, stored_index, .. }) =
-                partition.live().find(|it| it.stored_index < end_index)
+                partition.live().find(|it| it.stored_index < end_index && !partition.is_evicted(it.record.offset))
             {
                 let name = &partition.name;
                 return Err(format!(
@@ -102,7 +102,8 @@ impl Model {
         for (id, partition) in &self.partitions {
             for (offset, it) in &partition.records {
                 let ends_trimmed_batch = *offset < partition.start() && it.batch_bytes > 0;
-                if partition.is_deleted || it.removal.is_some() || ends_trimmed_batch {
+                let is_removed = it.removal.is_some() && !partition.is_evicted(*offset);
+                if partition.is_deleted || is_removed || ends_trimmed_batch {
                     records.push((*id, *offset));
                 }
             }
@@ -214,6 +215,7 @@ impl Model {
         self.events.push(format!("deletes {name}#{topic}"));
         for id in self.partition_ids[&topic].clone() {
             self.partitions.entry(id).or_default().is_deleted = true;
+            self.partitions.entry(id).or_default().deleted_ns = Some(now_ns);
             self.remove_offsets(id);
         }
     }

@@ -256,7 +256,7 @@ fn aging_records(plan: &mut Plan, rng: &mut ChaCha12Rng) {
 fn old_topic(plan: &mut Plan, rng: &mut ChaCha12Rng) {
     plan.trim_beside_an_old_topic(rng.random_range(1..=2));
     plan.set_buggify_point("late_read", 300);
-    plan.workloads.insert(&Backups { pause_ms_mean: 2_000 });
+    plan.workloads.insert(&Backups { pause_ms_mean: 2_000, bucket: None });
     plan.trouble_ms = FORMED_MS;
     if plan.nodes > 1 {
         let point = CrashPoint::StartRename;

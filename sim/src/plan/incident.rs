@@ -36,6 +36,15 @@ pub enum IncidentKind {
     Migration,
     /// A seedlog cluster is copied and cut over. Only plans with a mirror draw this.
     MoveFromSeedlog,
+    /// A restored cluster runs beside its source, in the same tiered storage. Only the workload `tiering` draws this
+    /// kind and the next three.
+    SharedTier,
+    /// One node is pointed at a replica of the bucket, and then all move there.
+    MovedTier,
+    /// The bucket gets a lifecycle rule, and loses an evicted object.
+    DamagedTier,
+    /// The bucket hangs until the disks are full.
+    TierOutage,
     /// A write reaches a former leader whose backlog is full. Only scenarios have this kind and the next.
     FullBacklog,
     /// A node stops while calls wait for another leader.

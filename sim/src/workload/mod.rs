@@ -22,6 +22,7 @@ pub(crate) mod retention;
 pub(crate) mod search;
 mod settings;
 pub(crate) mod state_limits;
+pub(crate) mod tiering;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 pub(crate) mod write_flood;
@@ -46,6 +47,7 @@ const BUILT_IN: &[Registration] = &[
     Registration::of::<topics::TopicChurn>(),
     Registration::of::<retention::Trimming>(),
     Registration::of::<erasure::Erasure>(),
+    Registration::of::<tiering::Tiering>(),
     Registration::of::<consumer_groups::ConsumerGroups>(),
     Registration::of::<compaction::Compaction>(),
     Registration::of::<transactions::Transactions>(),

@@ -23,6 +23,7 @@ mod restarts;
 
 pub use partitions::{partition, range};
 
+use crate::bucket::SimBucket;
 use crate::checks::availability::AvailabilityCheck;
 use crate::checks::groups::ProcessedOffsets;
 use crate::checks::raft::RaftCheck;
@@ -95,6 +96,8 @@ pub struct WorldState {
     pub ledger: TransactionLedger,
     /// By machine: the disk with its data directory.
     pub disks: BTreeMap<u32, SimDisk>,
+    /// For tiered storage.
+    pub bucket: SimBucket,
     /// The disks with the policy files of the nodes, if they have access control.
     pub policy_disks: Vec<crate::policy::PolicyDisk>,
     #[cfg(madsim)]
@@ -179,6 +182,7 @@ impl World {
             groups: ProcessedOffsets::default(),
             ledger: TransactionLedger::default(),
             disks: BTreeMap::new(),
+            bucket: SimBucket::new("sim://tier", plan.seed),
             policy_disks: Vec::new(),
             #[cfg(madsim)]
             restored_cluster: None,

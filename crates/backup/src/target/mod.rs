@@ -1,17 +1,18 @@
-//! The storage that holds a backup: a directory or, with the feature `bucket`, an S3-compatible bucket.
+//! The storage that holds a backup: a directory or a bucket.
 //!
 //! A file becomes visible only as a whole, and is durable then. Only one backup at a time can replace the manifest: a
 //! directory is locked, and a bucket compares the version of the manifest.
 
-#[cfg(feature = "bucket")]
 mod bucket;
 mod directory;
-#[cfg(feature = "bucket")]
-mod s3;
+#[cfg(feature = "s3")]
+pub(crate) mod s3;
 
 use crate::error::Error;
+use bucket::BucketTarget;
 use bytes::Bytes;
 use directory::Directory;
+use seedlog_runtime::bucket::Bucket;
 use seedlog_runtime::disk::Disk;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,8 +24,7 @@ pub const MANIFEST: &str = "manifest";
 
 pub enum Target {
     Directory(Directory),
-    #[cfg(feature = "bucket")]
-    Bucket(Box<bucket::Bucket>),
+    Bucket(BucketTarget),
 }
 
 impl Target {
@@ -32,13 +32,8 @@ impl Target {
         Target::Directory(Directory::new(disk, dir))
     }
 
-    /// A bucket, or a folder in it: `s3://BUCKET/FOLDER`. Credentials, region and endpoint come from the environment.
-    ///
-    /// # Errors
-    /// If the URL or a variable of the environment is not valid.
-    #[cfg(feature = "bucket")]
-    pub fn bucket(url: &str) -> Result<Target, Error> {
-        Ok(Target::Bucket(bucket::Bucket::new(url)?.into()))
+    pub fn bucket(bucket: Arc<dyn Bucket>) -> Target {
+        Target::Bucket(BucketTarget::new(bucket))
     }
 
     /// The full name of a file, for messages.
@@ -50,7 +45,6 @@ impl Target {
     pub async fn lock(&mut self) -> Result<(), Error> {
         match self {
             Target::Directory(directory) => directory.lock().await,
-            #[cfg(feature = "bucket")]
             Target::Bucket(_) => Ok(()),
         }
     }
@@ -59,7 +53,6 @@ impl Target {
     pub async fn read(&self, file: &str) -> Result<Option<Bytes>, Error> {
         match self {
             Target::Directory(directory) => directory.read(file).await,
-            #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => Ok(bucket.read(file).await?.map(|stored| stored.bytes)),
         }
     }
@@ -68,7 +61,6 @@ impl Target {
     pub async fn sizes(&self, suffix: &'static str) -> Result<BTreeMap<String, u64>, Error> {
         match self {
             Target::Directory(directory) => directory.sizes(suffix).await,
-            #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => bucket.sizes(suffix).await,
         }
     }
@@ -76,7 +68,6 @@ impl Target {
     pub async fn write(&self, file: &str, bytes: Bytes) -> Result<(), Error> {
         match self {
             Target::Directory(directory) => directory.write(file, bytes).await,
-            #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => bucket.write(file, bytes).await,
         }
     }
@@ -84,7 +75,6 @@ impl Target {
     pub async fn read_manifest(&mut self) -> Result<Option<Bytes>, Error> {
         match self {
             Target::Directory(directory) => directory.read(MANIFEST).await,
-            #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => bucket.read_manifest().await,
         }
     }
@@ -94,7 +84,6 @@ impl Target {
     pub async fn replace_manifest(&mut self, bytes: Bytes) -> Result<(), Error> {
         match self {
             Target::Directory(directory) => directory.write(MANIFEST, bytes).await,
-            #[cfg(feature = "bucket")]
             Target::Bucket(bucket) => bucket.replace_manifest(bytes).await,
         }
     }
@@ -104,8 +93,7 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Target::Directory(directory) => directory.dir.display().fmt(f),
-            #[cfg(feature = "bucket")]
-            Target::Bucket(bucket) => bucket.url.fmt(f),
+            Target::Bucket(target) => target.bucket.url().fmt(f),
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Handles for topic administration. [`Topics`] looks up and creates topics, and registers producers. [`Topic`] opens
 //! the partitions of one topic, and changes or deletes it.
 
+mod evicted;
 pub(crate) mod partition;
 pub(crate) mod produce;
 pub(crate) mod read;
 pub(crate) mod trim;
 pub(crate) mod view;
 
+use crate::tier::NodeTier;
 use crate::topics::partition::Partition;
 use rand::Rng as _;
 use seedlog_raft::{Node, ProposeError, ReadError};
@@ -28,6 +30,7 @@ pub(crate) const CONCURRENT_CHANGES_MAX: Threshold = Threshold::new(4, "low_conc
 #[derive(Clone)]
 pub struct Topics {
     node: Node,
+    tier: Arc<NodeTier>,
     /// Has a permit for each topic change that may be in progress.
     change_permits: Arc<Semaphore>,
 }
@@ -53,8 +56,8 @@ fn topic_of(outcome: Outcome) -> Result<TopicInfo, ProposeError> {
 }
 
 impl Topics {
-    pub(crate) fn new(node: Node, change_permits: Arc<Semaphore>) -> Topics {
-        Topics { node, change_permits }
+    pub(crate) fn new(node: Node, tier: Arc<NodeTier>, change_permits: Arc<Semaphore>) -> Topics {
+        Topics { node, tier, change_permits }
     }
 
     /// The topic with this name in the applied state of this node, which may be old.
@@ -127,7 +130,15 @@ impl Topics {
         let node = self.node.clone();
         let task = seedlog_runtime::spawn(async move { (node.submit_command(command).await, permit) });
         let (outcome, _permit) = task.await.map_err(|error| ProposeError::Unknown { reason: error.to_string() })?;
-        topic_of(outcome?)
+        let mut topic = topic_of(outcome?)?;
+
+        // An outcome that the leader has sent lacks the evictions.
+        let topics = &self.node.applied().state.topics;
+        for partition in topic.partitions.iter_mut().filter(|it| it.evicted.end == 0) {
+            let known = topics.partition(partition.id).filter(|it| it.evicted.end <= partition.next_offset);
+            partition.evicted = known.map(|it| it.evicted).unwrap_or_default();
+        }
+        Ok(topic)
     }
 }
 
@@ -146,7 +157,7 @@ impl Topic {
     }
 
     pub fn partition(&self, number: u32) -> Option<Partition> {
-        Some(Partition::new(&self.topics.node, self.partition_id(number)?))
+        Some(Partition::new(&self.topics.node, self.topics.tier.clone(), self.partition_id(number)?))
     }
 
     /// The topic in the applied state of this node. `None` if it was deleted.

@@ -1,11 +1,13 @@
 //! [`Partition`]: the handle through which request handlers access one partition. This file has the lookups in the
 //! applied state; the other methods are in `produce.rs`, `read.rs` and `trim.rs`.
 
+use crate::tier::NodeTier;
 use seedlog_raft::{Node, ReadError};
 use seedlog_runtime::select;
 use seedlog_state::producers::{ProducerSequence, SequenceVerdict};
 use seedlog_state::settings::{TimestampTypes, WriteLimits};
 use seedlog_state::topics::{DEFAULT_PARTITION, Isolation, PartitionId, PartitionState};
+use std::sync::Arc;
 
 /// Appends to a partition, reads it, and waits for its records. Cheap to clone.
 ///
@@ -16,16 +18,25 @@ pub struct Partition {
     pub(crate) node: Node,
     pub(crate) id: PartitionId,
     pub(crate) isolation: Isolation,
+    pub(crate) tier: Arc<NodeTier>,
+    pub(crate) waits_for_bucket: bool,
 }
 
 impl Partition {
-    /// The only partition of the topic `default`.
+    /// The only partition of the topic `default`, without tiered storage.
     pub fn of_default_topic(node: &Node) -> Partition {
-        Partition::new(node, DEFAULT_PARTITION)
+        Partition::new(node, Arc::default(), DEFAULT_PARTITION)
     }
 
-    pub(crate) fn new(node: &Node, id: PartitionId) -> Partition {
-        Partition { node: node.clone(), id, isolation: Isolation::Committed }
+    pub(crate) fn new(node: &Node, tier: Arc<NodeTier>, id: PartitionId) -> Partition {
+        Partition { node: node.clone(), id, isolation: Isolation::Committed, tier, waits_for_bucket: true }
+    }
+
+    /// The same partition for a reader that must not wait for the bucket. Until an evicted record is loaded, a read of
+    /// it returns nothing, and continues at the same offset.
+    #[must_use]
+    pub fn without_waiting_for_bucket(self) -> Partition {
+        Partition { waits_for_bucket: false, ..self }
     }
 
     /// The same partition for a reader with this isolation level. A new handle reads only committed records.

@@ -4,6 +4,7 @@
 //! beyond the end of those records has to contact the leader first.
 
 use crate::topics::partition::Partition;
+use futures_util::FutureExt as _;
 use seedlog_log::{self as log, BatchPage, CandidateRange, ReadBounds, ReadRequest, Reader, StoredBatch};
 use seedlog_raft::{Node, ReadError};
 use seedlog_runtime::{buggify, clock};
@@ -11,12 +12,16 @@ use seedlog_state::cleaner::PartitionLocation;
 use seedlog_state::entry::EntryId;
 use seedlog_state::settings::WriteLimits;
 use seedlog_state::topics::{Isolation, PartitionId, PartitionState, Topics};
+use seedlog_tier::PartitionObjects;
 use std::ops::Range;
 use std::time::Duration;
 
 /// After this time, a read returns what it has. Scattered batches on a slow disk would otherwise take longer than the
 /// client waits, and would keep the reads of other clients from the disk.
 const READ_TIME_MAX: Duration = Duration::from_millis(500);
+
+/// How many objects are loaded ahead for a sequential reader of one partition.
+const READ_AHEAD_OBJECTS: usize = 3;
 
 /// A partition in the applied state, and where the log has its records.
 #[derive(Clone)]
@@ -28,9 +33,10 @@ struct LocatedPartition {
 }
 
 impl LocatedPartition {
-    /// Whether records have been trimmed or relocated since the partition had this state and location.
+    /// Whether records have been trimmed, evicted or relocated since the partition had this state and location.
     fn differs_from(&self, partition: &PartitionState, location: &PartitionLocation) -> bool {
-        self.partition.first_offset != partition.first_offset || self.location != *location
+        let starts = |it: &PartitionState| (it.first_offset, it.local_start());
+        starts(&self.partition) != starts(partition) || self.location != *location
     }
 }
 
@@ -39,7 +45,8 @@ impl LocatedPartition {
 pub struct PartitionRead {
     /// The batches read, each with at least one record. The list is empty if the read found only a gap.
     pub batches: Vec<StoredBatch>,
-    /// Where the next read continues. It is greater than the offset of this one.
+    /// Where the next read continues. It is greater than the offset of this one, except
+    /// [without waiting for the bucket](Partition::without_waiting_for_bucket).
     pub next_offset: u64,
     /// The partition in the state that was read.
     pub partition: PartitionState,
@@ -69,6 +76,10 @@ impl Partition {
                 return Err(ReadError::OutOfRange { asked: from_offset, first, next });
             }
 
+            if partition.is_evicted(from_offset) {
+                let page = Box::pin(self.read_evicted(from_offset..end, records_max, bytes_max)).await?;
+                return Ok(PartitionRead { batches: page.list, next_offset: page.next_offset, partition });
+            }
             let requests = [ReadRequest { location, offsets: from_offset..end, records_max, bytes_max }];
             let read = move |reader: &Reader, end_index| {
                 read_until_deadline(reader, &requests, ReadBounds { bytes_max, end_index }).remove(0)
@@ -77,6 +88,33 @@ impl Partition {
             Ok(PartitionRead { batches: page.list, next_offset: page.next_offset, partition })
         })
         .await
+    }
+
+    async fn read_evicted(
+        &self,
+        offsets: Range<u64>,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<BatchPage, ReadError> {
+        let start = offsets.start;
+        let objects = self.objects()?;
+        let loading = objects.load(self.node.owner(), start, READ_AHEAD_OBJECTS);
+        let loaded = if self.waits_for_bucket { Some(loading.await) } else { loading.now_or_never() };
+        let Some(loaded) = loaded else { return Ok(BatchPage::empty_at(start)) };
+        let object = loaded.map_err(|error| self.tier.read_error(error, start))?;
+        Ok(objects.read(&object, offsets, records_max, bytes_max))
+    }
+
+    /// An upper bound for the append time of an evicted record. `None` until the cache has the links to its object.
+    pub fn evicted_append_time_ms(&self, offset: u64) -> Option<u64> {
+        Some(self.objects().ok()?.object_at(offset).now_or_never()?.ok()?.last_time_ms)
+    }
+
+    /// The objects in the applied state.
+    fn objects(&self) -> Result<PartitionObjects, ReadError> {
+        let folder = self.tier.folder(&self.node).map_err(|_| ReadError::TierUnavailable)?;
+        let topics = &self.node.applied().state.topics;
+        Ok(PartitionObjects::new(folder, topics, topics.partition(self.id).ok_or(ReadError::Deleted)?))
     }
 
     fn may_have_deleted_values(&self) -> bool {
@@ -88,7 +126,11 @@ impl Partition {
         F: Future<Output = Result<T, ReadError>>,
     {
         let catch_up = || async { self.node.linearize().await.map(drop) };
-        read_at_current_location(|| self.locate(), catch_up, read).await
+        let result = read_at_current_location(|| self.locate(), catch_up, read).await;
+        if let Err(lost @ ReadError::EvictedRecordLost { .. }) = &result {
+            self.tier.report_loss(lost.clone());
+        }
+        result
     }
 
     /// As [`Partition::state`], with the location of the records.
@@ -146,11 +188,15 @@ impl Partition {
     /// As [`Partition::read`].
     pub async fn first_appended_since(&self, time_ms: u64) -> Result<u64, ReadError> {
         self.read_located(|LocatedPartition { partition, location, last }| async move {
-            let PartitionState { first_offset, next_offset, .. } = partition;
+            if partition.evicted_records() > 0 {
+                let found = Box::pin(self.objects()?.first_appended_since(self.node.owner(), time_ms)).await;
+                if let Some(offset) = found.map_err(|error| self.tier.read_error(error, partition.first_offset))? {
+                    return Ok(offset);
+                }
+            }
+            let (start, end) = (partition.local_start(), partition.next_offset);
             self.node.wait_until_durable(last).await?;
-            self.node
-                .read_log(move |reader| reader.offset_at(location.clone(), first_offset..next_offset, time_ms))
-                .await
+            self.node.read_log(move |reader| reader.offset_at(location.clone(), start..end, time_ms)).await
         })
         .await
     }
@@ -172,18 +218,27 @@ impl Partition {
             return Ok(Vec::new());
         }
 
-        self.node.wait_until_durable(Some(last)).await?;
-        self.node
-            .read_log(move |reader| {
-                reader.candidate_ranges(&partition, &location, last.index, from_offset, timestamp_ms, count_max)
-            })
-            .await
+        let mut found = Vec::new();
+        if partition.is_evicted(from_offset.max(partition.first_offset)) {
+            let evicted = Box::pin(self.objects()?.candidate_ranges(from_offset, timestamp_ms, count_max)).await;
+            found = evicted.map_err(|error| self.tier.read_error(error, from_offset))?;
+        }
+        let count_left = count_max - found.len();
+        if count_left > 0 {
+            let from_offset = found.last().map_or(from_offset, |last| last.offsets.end);
+            self.node.wait_until_durable(Some(last)).await?;
+            let read = move |reader: &Reader| {
+                reader.candidate_ranges(&partition, &location, last.index, from_offset, timestamp_ms, count_left)
+            };
+            found.extend(self.node.read_log(read).await?);
+        }
+        Ok(found)
     }
 }
 
 /// Calls `read` with the partition's current location. Retries if the records have moved.
 ///
-/// A segment can be gone although the applied state still points to it. Either a purge has just run, or the node is
+/// A segment or an object can be gone although the applied state still points to it. Either a purge has just run, or the node is
 /// catching up after a restart or a snapshot, and has not yet applied the trims and relocations that allowed the
 /// purge. The read therefore fails only after the leader has confirmed that the location is current.
 async fn read_at_current_location<T, C, F>(
@@ -202,13 +257,16 @@ where
         delay_in_simulation().await;
 
         let gone = match read(current).await {
-            Err(ReadError::Log(gone @ (log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. }))) => gone,
+            Err(
+                gone @ (ReadError::Log(log::ReadError::Trimmed { .. } | log::ReadError::Purged { .. })
+                | ReadError::EvictedRecordLost { .. }),
+            ) => gone,
             found => return found,
         };
         current = locate()?;
         let has_moved = current.differs_from(&partition, &location);
         if !has_moved && is_confirmed {
-            return Err(gone.into());
+            return Err(gone);
         }
         if !has_moved {
             catch_up().await?;

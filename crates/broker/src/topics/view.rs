@@ -4,6 +4,7 @@
 
 use super::Topic;
 use super::read::{delay_in_simulation, location_for, may_have_deleted_values, read_until_deadline};
+use crate::tier::NodeTier;
 use seedlog_log::{self as log, BatchPage, ReadBounds, ReadRequest, Reader};
 use seedlog_raft::{Node, PartitionWatch, ReadError};
 use seedlog_runtime::select;
@@ -15,8 +16,9 @@ use std::sync::Arc;
 
 /// The topics in the applied state of this node at one moment.
 pub struct ReadView {
-    node: Node,
-    topics: Arc<Topics>,
+    pub(super) node: Node,
+    pub(super) tier: Arc<NodeTier>,
+    pub(super) topics: Arc<Topics>,
     /// The last applied entry.
     last: Option<EntryId>,
     changes: PartitionWatch,
@@ -35,7 +37,8 @@ pub struct PartitionSlice {
 /// The result of [`ReadView::read`] for one partition.
 #[derive(Debug)]
 pub enum SliceOutcome {
-    /// The page is empty and continues at the first offset if the read ended before this partition's turn.
+    /// The page is empty and continues at the first offset if the read ended before this partition's turn, or
+    /// if its records are evicted and not loaded yet.
     Read(BatchPage),
     /// The records are damaged or have moved, or this node must catch up first.
     /// [`Partition::read`](crate::Partition::read) deals with that.
@@ -48,7 +51,8 @@ impl Topic {
         let node = &self.topics.node;
         let changes = node.progress().watch_partitions(watched);
         let applied = node.applied();
-        ReadView { node: node.clone(), topics: applied.state.topics.clone(), last: applied.last, changes }
+        let tier = self.topics.tier.clone();
+        ReadView { node: node.clone(), tier, topics: applied.state.topics.clone(), last: applied.last, changes }
     }
 }
 
@@ -78,6 +82,29 @@ impl ReadView {
             return Ok(slices.iter().map(|_| SliceOutcome::MustReadAlone).collect());
         }
 
+        let is_evicted = |slice: &PartitionSlice| self.is_evicted(slice.partition, slice.offsets.start);
+        if !slices.iter().any(is_evicted) {
+            return self.read_local(slices, isolation, bytes_max).await;
+        }
+
+        let local: Vec<PartitionSlice> = slices.iter().filter(|slice| !is_evicted(slice)).cloned().collect();
+        let local = if local.is_empty() { Vec::new() } else { self.read_local(local, isolation, bytes_max).await? };
+        let mut local = local.into_iter();
+        let outcome_of = |slice: &PartitionSlice| {
+            let read = if is_evicted(slice) { None } else { local.next() };
+            read.unwrap_or_else(|| SliceOutcome::Read(BatchPage::empty_at(slice.offsets.start)))
+        };
+        let mut outcomes: Vec<SliceOutcome> = slices.iter().map(outcome_of).collect();
+        self.read_evicted(&slices, &mut outcomes, bytes_max);
+        Ok(outcomes)
+    }
+
+    async fn read_local(
+        &self,
+        slices: Vec<PartitionSlice>,
+        isolation: Isolation,
+        bytes_max: usize,
+    ) -> Result<Vec<SliceOutcome>, ReadError> {
         let request_of = |PartitionSlice { partition, offsets, records_max, bytes_max }| ReadRequest {
             location: location_for(&self.topics, partition, isolation),
             // The view does not know whether later records are aborted.

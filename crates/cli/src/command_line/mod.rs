@@ -6,7 +6,7 @@ mod reference;
 
 use crate::commands::{
     acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
-    mirror, node, produce, profile, quota, status, topic, transaction, user,
+    mirror, node, produce, profile, quota, status, tier, topic, transaction, user,
 };
 use crate::connect::Connection;
 use crate::logs::LogFormat;
@@ -14,8 +14,8 @@ use crate::output::Output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 /// The top-level help fits on one screen. The help of each command lists the global options.
-const TEMPLATE: &str = "{about}\n{usage-heading} {usage}\n{subcommands}\n\
-                        Try `seedlog dev`. Options: `seedlog COMMAND --help`. Exit codes: `seedlog man`.";
+const TEMPLATE: &str = "{about}\n{subcommands}\n\
+                        Try `seedlog dev`. Usage: `seedlog COMMAND --help`. Exit codes: `seedlog man`.";
 
 /// The end of the man page.
 pub const MANUAL: &str = "\
@@ -116,6 +116,9 @@ pub enum Command {
     /// Create, verify or restore a backup
     #[command(subcommand)]
     Backup(BackupCommand),
+    /// Verify or claim the bucket of tiered storage
+    #[command(subcommand)]
+    Tier(TierCommand),
     /// Collect a debug bundle, or print traces
     #[command(subcommand)]
     Debug(DebugCommand),
@@ -274,6 +277,14 @@ pub enum NodeCommand {
     Verify(node::verify::VerifyArgs),
     /// Show or change the log levels of running nodes
     LogLevel(node::log_level::LogLevelArgs),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum TierCommand {
+    /// Check that the bucket has all evicted records
+    Verify(tier::VerifyArgs),
+    /// Declare that no other cluster uses the bucket, or that it has moved
+    Claim(tier::ClaimArgs),
 }
 
 #[derive(Debug, Subcommand)]

@@ -20,6 +20,7 @@ pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod quota;
 pub(crate) mod status;
+pub(crate) mod tier;
 pub(crate) mod topic;
 pub(crate) mod transaction;
 pub(crate) mod user;

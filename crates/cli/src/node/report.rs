@@ -35,6 +35,18 @@ pub fn topics_table(topics: &[TopicInfo]) -> String {
     table(["TOPIC", "PARTITION", "OFFSETS"], rows)
 }
 
+pub fn evicted_records(topics: &[TopicInfo]) -> u64 {
+    topics.iter().flat_map(|topic| &topic.partitions).map(PartitionState::evicted_records).sum()
+}
+
+/// A line about the records that a check of a log or a backup does not cover. Empty if there are none.
+pub fn evicted_text(records: u64) -> String {
+    if records == 0 {
+        return String::new();
+    }
+    format!("{records} records are evicted to tiered storage, and were not checked; see `seedlog tier verify`\n")
+}
+
 pub fn offsets_json(all: &[PartitionRange]) -> Value {
     let one = |offsets: &PartitionRange| {
         let PartitionRange { topic, partition, range } = offsets;

@@ -11,6 +11,7 @@ macro_rules! admin_without {
         #[async_trait]
         impl admin_server::Admin for MemoryAdmin {
             type ScrubStream = BoxStream<'static, Result<ScrubResponse, Status>>;
+            type VerifyTierStream = BoxStream<'static, Result<VerifyTierResponse, Status>>;
             type BackupStream = BoxStream<'static, Result<BackupResponse, Status>>;
 
             async fn describe_topic(
@@ -60,6 +61,8 @@ admin_without! {
     report_backup(ReportBackupRequest) -> ReportBackupResponse;
     set_log_levels(SetLogLevelsRequest) -> SetLogLevelsResponse;
     diagnose(DiagnoseRequest) -> DiagnoseResponse;
+    verify_tier(VerifyTierRequest) -> Self::VerifyTierStream;
+    claim_tier(ClaimTierRequest) -> ClaimTierResponse;
     scrub(ScrubRequest) -> Self::ScrubStream;
     backup(BackupRequest) -> Self::BackupStream;
 }

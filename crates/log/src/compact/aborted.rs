@@ -38,9 +38,9 @@ impl AbortedStretch {
 
         // The extents of a partition leave no gap, so the records before the first aborted batch must move, too.
         let first_aborted = ranges.aborted().map(|aborted| aborted.start).min()?;
-        let start = first_aborted.min(topics.first_unrelocated_offset(partition)).max(partition.first_offset);
+        let start = first_aborted.min(topics.first_unrelocated_offset(partition)).max(partition.local_start());
 
-        let bytes = u128::from(partition.kept_bytes) * u128::from(end - start) / u128::from(partition.kept_records());
+        let bytes = u128::from(partition.kept_bytes) * u128::from(end - start) / u128::from(partition.local_records());
         Some(AbortedStretch {
             partition: *partition,
             offsets: start..end,

@@ -5,11 +5,11 @@
 //! also covers the removed offsets before its batch, and an empty frame covers those at the end of the entry.
 
 use crate::relocate::encode_relocation;
-use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader, crc32c};
+use crate::segment::format::{FRAME_HEADER_BYTES, Frame, FrameHeader};
 use bytes::Bytes;
 use seedlog_records::{Batch, HEADER_BYTES};
 use seedlog_state::cleaner::{CompactionSummary, PartitionLocation, PassEnd, Relocation};
-use seedlog_state::entry::{Append, Conditions};
+
 use seedlog_state::topics::{BytePosition, Placement};
 
 /// The most bytes that a frame has besides its batch.
@@ -138,15 +138,9 @@ impl EntryBuilder {
         let partition = old.placement.partition;
         let first_offset = self.covered_end();
         let count = u32::try_from(end - first_offset).expect("`add` closes a longer gap");
-        let payload = Append { partition, conditions: Conditions::default(), gap: 0, batch }.encode();
-        let header = FrameHeader {
-            placement: Placement { partition, first_offset, count },
-            payload_length: payload.len() as u32,
-            payload_crc: crc32c(&payload),
-            ..old
-        };
-
-        self.frame_bytes += header.frame_length();
-        self.frames.push(Frame { header, payload });
+        let frame =
+            Frame::of_batch(FrameHeader { placement: Placement { partition, first_offset, count }, ..old }, batch);
+        self.frame_bytes += frame.header.frame_length();
+        self.frames.push(frame);
     }
 }

@@ -102,7 +102,7 @@ impl CompactionPass {
             map_end: dirty_start,
             is_map_complete: false,
             scope: PassScope::Whole,
-            next_offset: partition.first_offset,
+            next_offset: partition.local_start(),
             next_position: None,
             output: None,
             has_kept_tombstones: false,
@@ -161,17 +161,17 @@ impl CompactionPass {
 
         let location = topics.location(self.partition);
         if !self.is_map_complete {
-            self.map_end = self.map_end.max(partition.first_offset);
+            self.map_end = self.map_end.max(partition.local_start());
             self.is_map_complete = self.map_keys(reader, &location)?;
             return Ok(None);
         }
 
-        if partition.first_offset >= self.end() {
+        if partition.local_start() >= self.end() {
             return Err(PassError::Outdated);
         }
-        if partition.first_offset >= self.next_offset {
+        if partition.local_start() >= self.next_offset {
             // A trim has overtaken the pass, so discard the frames collected so far.
-            self.next_offset = partition.first_offset;
+            self.next_offset = partition.local_start();
             self.next_position = None;
             self.output = None;
         }
@@ -238,7 +238,7 @@ impl CompactionPass {
         };
 
         for frame in &frames {
-            let filtered = self.filter(frame, location, partition.first_offset)?;
+            let filtered = self.filter(frame, location, partition.local_start())?;
             if !output.has_room_for(&filtered, self.plan.entry_bytes_max) {
                 self.next_position = Some(output.bytes_after());
                 let is_needed = matches!(self.scope, PassScope::Partial { .. }) || !output.is_redundant(location);

@@ -1,6 +1,7 @@
 //! Builds a short log that uses every command and fills every section of the checkpoint. `samples.rs` turns it into the
 //! fuzzer's seed inputs.
 
+use super::object::OBJECT;
 use bytes::Bytes;
 use seedlog_records::{Batch, ProducerSequence};
 use seedlog_state::access::{
@@ -15,6 +16,7 @@ use seedlog_state::groups::{
 use seedlog_state::owners::PrincipalId;
 use seedlog_state::quotas::{EntityName, QuotaChange, QuotaEntity, QuotaKind};
 use seedlog_state::settings::{ConfigKey, Retention, TopicChange};
+use seedlog_state::tier::{Eviction, FolderLocation, Link, ObjectInfo, TierChange, Upload};
 use seedlog_state::topics::{PartitionId, TopicPartition};
 use seedlog_state::transactions::{ProducerEpoch, TransactionChange, TransactionEnding, TransactionProgress};
 use seedlog_state::{Command, FeatureLevel, Outcome};
@@ -38,6 +40,7 @@ impl History {
         let mut history = History::default();
         history.apply(EntryKind::Membership, "members".into());
         history.lead();
+        history.tier();
         history.mirror();
         history.compact();
         history.rebalance();
@@ -83,6 +86,28 @@ impl History {
         self.run(Command::Erasure(ErasureChange::Request));
         let change = TopicChange::default().with(ConfigKey::TimestampType, "LogAppendTime");
         self.run(Command::SetTopic { topic: 0, change });
+    }
+
+    fn tier(&mut self) {
+        self.run(Command::Tier(TierChange::Begin(FolderLocation { url: "s3://a".into(), id: [1; 16] })));
+        self.run(Command::SetTopic { topic: 0, change: TopicChange::default().with(ConfigKey::RemoteStorage, "true") });
+        let object =
+            Link { last: ObjectInfo { first_offset: 0, end_offset: 1, ..OBJECT }, level: 0, timestamp_ms_max: 9 };
+        let revision = self.end.state.topics.partition(0).unwrap().compaction.revision;
+        let add = TierChange::Add(vec![Upload { partition: 0, previous: None, revision, objects: object }]);
+        let changes = [
+            add.clone(),
+            TierChange::Rewind { partition: 0, newest: object.last },
+            add,
+            TierChange::Evict(vec![Eviction { partition: 0, objects: vec![object] }]),
+            TierChange::GiveUp(vec![(0, 1)]),
+            TierChange::Mark(1),
+            TierChange::Claim { url: "s3://b".into(), marks: vec![2] },
+            TierChange::ForgetMarksBefore(2),
+        ];
+        for change in changes {
+            self.run(Command::Tier(change));
+        }
     }
 
     fn mirror(&mut self) {

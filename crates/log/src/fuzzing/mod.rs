@@ -9,6 +9,7 @@ mod format;
 #[cfg(test)]
 mod history;
 mod input;
+mod object;
 mod reopen;
 #[cfg(test)]
 mod samples;
@@ -19,6 +20,7 @@ mod tests;
 pub use damage::damage;
 pub use format::format;
 pub use input::Input;
+pub use object::object;
 pub use store::store;
 
 use crate::segment::format::NUMBER_MAX;
@@ -63,6 +65,8 @@ fn check_setting_values(text: &str) {
         let change = TopicChange::default().with(key, &value).with(ConfigKey::CleanupPolicy, "compact");
         match Settings::default().changed(change) {
             Ok(settings) => assert!(settings.compaction().is_some(), "{key:?} is {value}"),
+            // A tiered topic cannot be compacted.
+            Err(_) if (key, &*value) == (ConfigKey::RemoteStorage, "true") => {}
             Err(refusal) => assert!(value.len() + "compact".len() > CONFIG_BYTES_MAX, "{refusal:?}"),
         }
     }

@@ -1,10 +1,13 @@
 //! Valid seed inputs for the fuzzer. The documentation of each target describes the layout of its input.
 
 use super::history::{History, HistoryStep};
+use super::object::OBJECT;
 use super::reopen::{OWNER, SALT};
 use crate::segment::format::{BatchHeader, FrameHeader, StoreHeader, crc32c};
+use seedlog_records::Batch;
 use seedlog_state::checkpoint::Checkpoint;
-use seedlog_state::entry::{EntryId, EntryKind};
+use seedlog_state::entry::{Append, EntryId, EntryKind};
+use seedlog_state::tier::{Link, ObjectHead, ObjectInfo, TrimPoints};
 use seedlog_state::topics::Placement;
 
 /// Pairs of fuzz target and input.
@@ -16,7 +19,21 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     samples.extend(headers().into_iter().map(|header| ("format", header)));
     samples.extend(scripts(&history.end).into_iter().map(|script| ("store", script)));
     samples.extend(changes().into_iter().map(|changes| ("damage", changes)));
+    samples.extend(objects(&history.end).into_iter().map(|object| ("object", object)));
     samples
+}
+
+/// Inputs for [`super::object`].
+fn objects(checkpoint: &Checkpoint) -> Vec<Vec<u8>> {
+    let link = |last| Link { last, level: 0, timestamp_ms_max: 5 };
+    let earlier = [3, 6, 10].map(|end_offset| link(ObjectInfo { end_offset, ..OBJECT }));
+    let head = ObjectHead::following(&earlier, link(OBJECT), 0, 2).encode();
+    let mark = TrimPoints::of(&checkpoint.state.topics).encode(0);
+    let append = Append { partition: 0, conditions: Default::default(), gap: 1, batch: Batch::from_iter(["a", "b"]) };
+    let payload = append.encode();
+    let frames = [&[3, payload.len() as u8][..], &payload].concat().repeat(2);
+    let input = |content: &[u8]| [&[content.len() as u8][..], content, &frames].concat();
+    vec![input(&head[5..head.len() - 4]), input(&mark[2..mark.len() - 4])]
 }
 
 /// An input for [`super::checkpoint`].

@@ -1,6 +1,6 @@
 use super::history::History;
 use super::samples::samples;
-use super::{checkpoint, damage, format, payloads, store};
+use super::{checkpoint, damage, format, object, payloads, store};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use proptest::prelude::*;
 use seedlog_state::entry::EntryKind;
@@ -11,6 +11,7 @@ fn run(target: &str, bytes: &[u8]) {
         "format" => format(bytes),
         "payloads" => payloads(bytes),
         "checkpoint" => checkpoint(bytes),
+        "object" => object(bytes),
         "store" => drop(store(bytes)),
         "damage" => drop(damage(bytes)),
         other => panic!("{other} is no target"),
@@ -37,7 +38,7 @@ fn the_samples_hold_each_command() {
     }
 }
 
-const TARGETS: [&str; 5] = ["format", "payloads", "checkpoint", "store", "damage"];
+const TARGETS: [&str; 6] = ["format", "object", "payloads", "checkpoint", "store", "damage"];
 
 #[test]
 #[allow(clippy::disallowed_methods, reason = "the corpus is no file of the product")]

@@ -55,6 +55,13 @@ pub struct BatchPage {
     pub next_offset: u64,
 }
 
+impl BatchPage {
+    /// The result of a read that has not advanced from `offset`.
+    pub fn empty_at(offset: u64) -> BatchPage {
+        BatchPage { list: Vec::new(), next_offset: offset }
+    }
+}
+
 impl Reader {
     /// Reads whole batches of each request, and returns the results in the same order. Steps over gaps and aborted
     /// transactions.
@@ -165,4 +172,11 @@ impl Reader {
         }
         Ok(())
     }
+}
+
+/// The page that a read of `request` takes from `frames`, of which the first has its first offset.
+pub(crate) fn page_of(request: &ReadRequest, frames: impl Iterator<Item = Frame>) -> BatchPage {
+    let mut cursor = Cursor::new(request, FrameFilter::VisibleRecords);
+    cursor.offer(frames, &mut ByteBudget::new(request.bytes_max));
+    cursor.into_page().expect("only a read of the disk fails")
 }

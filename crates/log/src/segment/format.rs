@@ -30,9 +30,10 @@
 
 use crate::identity::{Identity, RAFT_GROUP};
 use bytes::Bytes;
+use seedlog_records::Batch;
 use seedlog_state::entry::CheckedBytes;
 pub use seedlog_state::entry::crc32c;
-use seedlog_state::entry::{Entry, EntryId, EntryKind};
+use seedlog_state::entry::{Append, Conditions, Entry, EntryId, EntryKind};
 pub(crate) use seedlog_state::topics::NUMBER_MAX;
 use seedlog_state::topics::Placement;
 
@@ -216,6 +217,14 @@ pub enum FrameFault {
 }
 
 impl Frame {
+    /// A frame that has `batch` at the end of the offsets of `header`.
+    pub(crate) fn of_batch(header: FrameHeader, batch: Batch) -> Frame {
+        let partition = header.placement.partition;
+        let payload = Append { partition, conditions: Conditions::default(), gap: 0, batch }.encode();
+        let header = FrameHeader { payload_length: payload.len() as u32, payload_crc: crc32c(&payload), ..header };
+        Frame { header, payload }
+    }
+
     /// Decodes the frame at the start of `bytes`. `position` is the position of these bytes in the file.
     pub fn decode(bytes: &Bytes, salt: u64, position: u64) -> Result<Frame, FrameFault> {
         if bytes.len() < FRAME_HEADER_BYTES {

@@ -4,7 +4,7 @@
 use crate::offsets::find_partition;
 use crate::pair::{PartitionStatus, TopicPair};
 use crate::source::TIMESTAMP_TYPE;
-use crate::{CutoverObstacle, Mirror, MirrorError};
+use crate::{CutoverObstacle, Mirror, MirrorError, Side};
 use seedlog_api::v1::{ConfigChange, Group, Retention};
 use seedlog_runtime::clock;
 use std::collections::BTreeMap;
@@ -41,6 +41,26 @@ pub(super) fn check_keeps_timestamps(
 }
 
 impl Mirror {
+    /// Fails if these `settings` would compact a tiered copy. The destination would refuse them halfway through the release.
+    pub(super) async fn check_can_compact(
+        &self,
+        pair: &TopicPair,
+        settings: &[ConfigChange],
+    ) -> Result<(), MirrorError> {
+        let copy = pair.existing_copy();
+        let policy = settings.iter().find(|it| it.name == "cleanup.policy").and_then(|it| it.value.as_deref());
+        if copy.is_compacted() || !policy.is_some_and(|policy| policy.contains("compact")) {
+            return Ok(());
+        }
+
+        let described = self.copy_client(pair).describe().await.map_err(MirrorError::from_call(Side::Destination))?;
+        let is_tiered = described.configs.iter().any(|it| it.name == "remote.storage.enable" && it.value == "true");
+        if is_tiered || copy.partitions.iter().any(|partition| partition.evicted_end > 0) {
+            return Err(CutoverObstacle::TieredCopyOfCompacted { topic: copy.name.clone() }.into());
+        }
+        Ok(())
+    }
+
     /// Fails if the source's retention would at once delete records of the copy that a group has yet to read. The source
     /// can have such records, because it deletes whole segments.
     pub(super) async fn check_keeps_unread_records(

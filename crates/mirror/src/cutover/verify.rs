@@ -33,6 +33,7 @@ impl Mirror {
             check_same_retention(pair)?;
             let settings = self.source.settings_at_release(&pair.source, &defaults).await?;
             check_keeps_timestamps(pair, &settings, feature_level)?;
+            self.check_can_compact(pair, &settings).await?;
             let first_offsets = pair.partitions().map(|status| status.source.start).collect();
             report.topics.push(VerifiedTopic { copy: pair.existing_copy().clone(), settings, first_offsets });
         }

@@ -7,6 +7,7 @@ use seedlog_runtime::ids::NodeId;
 use seedlog_state::cleaner::ErasureChange;
 use seedlog_state::groups::{Committer, GroupChange, GroupOffset};
 use seedlog_state::settings::{ConfigChange, ConfigKey, TopicChange};
+use seedlog_state::tier::TierChange;
 use seedlog_state::topics::{PartitionId, TopicId};
 use seedlog_state::transactions::TransactionChange;
 use seedlog_state::{Command, State};
@@ -47,6 +48,9 @@ pub(crate) enum DestructiveAction {
     ChangeErasure(ErasureChange),
     RemoveNode {
         node: String,
+    },
+    ClaimTier {
+        url: String,
     },
     ReplaceNode {
         node: String,
@@ -91,6 +95,7 @@ impl DestructiveAction {
                 vec![Self::AbortTransaction { transactional_id: name.clone() }]
             }
             Command::Erasure(change) => vec![Self::ChangeErasure(*change)],
+            Command::Tier(TierChange::Claim { url, .. }) => vec![Self::ClaimTier { url: url.clone() }],
             // The ordinary work of producers and consumers.
             Command::CreateTopic { .. }
             | Command::RegisterProducer { .. }
@@ -104,6 +109,7 @@ impl DestructiveAction {
             | Command::RaiseLevel { .. }
             | Command::ExpireGroups { .. }
             | Command::Relocate(_)
+            | Command::Tier(_)
             | Command::ApplyRetention(_)
             | Command::ForgetProducers { .. }
             | Command::NewRun { .. }
@@ -138,6 +144,7 @@ impl DestructiveAction {
             Self::DeleteTopic { topic } => audit!(topic = &**topic, "topic deleted"),
             Self::ChangeTopic { topic, changes } => audit!(topic = &**topic, changes, "topic changed"),
             Self::ChangeDefault { setting, value } => audit!(setting, value, "topic default changed"),
+            Self::ClaimTier { url } => audit!(url, "tier claimed"),
             Self::Trim { topic, partition, first_offset, next_offset } => {
                 audit!(topic = &**topic, partition, first_offset, next_offset, "partition trimmed");
             }

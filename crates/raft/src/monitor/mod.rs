@@ -173,7 +173,7 @@ impl Monitor {
         self.node.applied().state.ages.counted_ms()
     }
 
-    /// The length of the frames of all records. After a trim, this is an estimate.
+    /// The length of the frames of all local records. After a trim, this is an estimate.
     pub fn live_bytes(&self) -> u64 {
         self.state().topics.partitions().map(|it| it.kept_bytes).fold(0, u64::saturating_add)
     }

@@ -78,6 +78,9 @@ impl EntryRequirements {
                 // An operator must be able to lock out the client that fills the disk.
                 Command::Access(_) | Command::SetQuotas(_) => Some(WritePurpose::TopicChange),
                 Command::Erasure(_) => Some(WritePurpose::TopicChange),
+                // Only an upload and an eviction can free a disk that has filled up during an outage of the bucket.
+                Command::Tier(change) if change.frees_space() => Some(WritePurpose::Trim),
+                Command::Tier(_) => Some(WritePurpose::TopicChange),
                 // A node proposes an empty trim when it has lost the end of its log.
                 Command::Trim(points) => (!points.is_empty()).then_some(WritePurpose::Trim),
                 Command::DeleteTopic { .. }

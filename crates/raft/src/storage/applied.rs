@@ -17,12 +17,14 @@ pub struct AppliedSummary {
     pub time_ms: u64,
     pub level: FeatureLevel,
     pub kept_records: u64,
+    pub local_records: u64,
     pub appended_records: u64,
     pub deleted_end: u64,
     pub relocated_end: u64,
     pub has_groups: bool,
     pub has_transactional_ids: bool,
     pub has_pending_erasure: bool,
+    pub has_tier_folder: bool,
     pub producer_bytes: usize,
 }
 
@@ -34,12 +36,14 @@ impl From<&Checkpoint> for AppliedSummary {
             time_ms: state.time_ms,
             level: state.level,
             kept_records: state.topics.kept_records(),
+            local_records: state.topics.local_records(),
             appended_records: state.appended_records,
             deleted_end: state.deleted_end,
             relocated_end: state.relocated_end,
             has_groups: !state.groups.is_empty(),
             has_transactional_ids: !state.transactions.is_empty(),
             has_pending_erasure: state.erasures.is_pending(),
+            has_tier_folder: state.tier.folder.is_some(),
             producer_bytes: state.producers.bytes(),
         }
     }

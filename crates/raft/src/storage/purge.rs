@@ -23,7 +23,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
     let config = &node.config().log;
     // The newest segment may take all the space of a small disk. Only a closed segment can go.
     let is_worth_closing = |applied: &AppliedSummary| {
-        applied.kept_records == 0
+        applied.local_records == 0
             && store.reader().active_bytes() >= config.worth_freeing_bytes(store.reader().checkpoint_bytes())
     };
 

@@ -45,7 +45,7 @@ pub(crate) async fn run(node: Node) {
 fn overhead_bytes(node: &Node, segment_bytes: u64) -> u64 {
     let live_bytes = node.monitor().live_bytes();
     let topics = node.monitor().state().topics;
-    let partitions = topics.partitions().filter(|partition| partition.kept_records() > 0).count() as u64;
+    let partitions = topics.partitions().filter(|partition| partition.local_records() > 0).count() as u64;
     let segments = live_bytes.div_ceil(segment_bytes);
 
     let unused_extents = node.config().limits.extents.saturating_sub(topics.extent_count()) as u64;

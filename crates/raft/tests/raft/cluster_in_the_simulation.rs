@@ -111,7 +111,7 @@ async fn live(node_id: u64, disk: SimDisk, running: Arc<Mutex<Option<Node>>>) {
     config.recent_bytes_max = 300;
     let node = Node::start(Arc::new(disk), "/raft/0".into(), config).await.unwrap();
     *running.lock().unwrap() = Some(node.clone());
-    listener.serve(Broker::start(node).add_peer_service(Services::new()), std::future::pending()).await.unwrap();
+    listener.serve(Broker::start(node, None).add_peer_service(Services::new()), std::future::pending()).await.unwrap();
 }
 
 async fn cluster() -> Vec<Machine> {

@@ -28,7 +28,7 @@ fn config() -> NodeConfig {
 
 async fn start(disk: &SimDisk) -> Node {
     let node = Node::start(Arc::new(disk.clone()), "/raft/0".into(), config()).await.unwrap();
-    Broker::start(node.clone());
+    Broker::start(node.clone(), None);
     node.monitor().ready().await.unwrap();
     node
 }

@@ -23,7 +23,7 @@ fn config() -> NodeConfig {
 
 async fn start(dir: &Path, config: NodeConfig) -> Node {
     let node = Node::start(Arc::new(RealDisk), dir.join("raft/0"), config).await.unwrap();
-    Broker::start(node.clone());
+    Broker::start(node.clone(), None);
     node.monitor().ready().await.unwrap();
     node
 }

@@ -117,7 +117,7 @@ async fn start(dir: &Path, disk: &SlowDisk, segment_bytes_max: u64) -> Node {
     config.log.segment_bytes_max = segment_bytes_max;
     config.log.prewrite_bytes = 0;
     let node = Node::start(Arc::new(disk.clone()), dir.join("raft/0"), config).await.unwrap();
-    Broker::start(node.clone());
+    Broker::start(node.clone(), None);
     node.monitor().ready().await.unwrap();
     node
 }
@@ -195,7 +195,7 @@ async fn an_entry_has_its_memory_until_it_is_on_the_disk_and_a_stalled_disk_is_n
         ..NodeConfig::new(NodeId(1), ClusterId(7), "127.0.0.1:8400")
     };
     let node = Node::start(Arc::new(disk.clone()), dir.path().join("raft/0"), config).await.unwrap();
-    Broker::start(node.clone());
+    Broker::start(node.clone(), None);
     node.monitor().ready().await.unwrap();
     // The first change of a process also waits for its run id.
     while node.submit_command(seedlog_state::Command::Trim(vec![(0, 0)])).await.is_err() {}

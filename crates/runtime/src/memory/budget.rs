@@ -84,6 +84,11 @@ impl Budget {
         (self.0 / 256).min(4 * MIB)
     }
 
+    /// The limit for the objects of tiered storage that are cached or being uploaded.
+    pub fn tier_bytes(self) -> usize {
+        (self.0 / 16).min(256 * MIB)
+    }
+
     /// The largest segment that a repair can hold in memory twice, in whole MiB.
     pub fn segment_bytes(self) -> u64 {
         (self.0 / 16 / MIB * MIB) as u64

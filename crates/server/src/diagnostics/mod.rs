@@ -15,6 +15,7 @@ pub(crate) mod progress;
 pub(crate) mod readiness;
 #[cfg(feature = "http")]
 pub(crate) mod sampling;
+pub(crate) mod tier;
 
 use backup_reports::BackupReports;
 use program::HostProgram;

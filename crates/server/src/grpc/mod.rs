@@ -234,6 +234,7 @@ impl Log for GrpcHandler {
 #[tonic::async_trait]
 impl Admin for GrpcHandler {
     type ScrubStream = ResponseStream<ScrubResponse>;
+    type VerifyTierStream = ResponseStream<VerifyTierResponse>;
     type BackupStream = ResponseStream<BackupResponse>;
 
     async fn trim(&self, request: Request<TrimRequest>) -> Reply<TrimResponse> {
@@ -373,6 +374,14 @@ impl Admin for GrpcHandler {
         let handler =
             async |service: &Service, request| native::diagnose::diagnose(service, &self.diagnostics, request).await;
         self.unary(Method::Diagnose, request, handler).await
+    }
+
+    async fn verify_tier(&self, request: Request<VerifyTierRequest>) -> Reply<Self::VerifyTierStream> {
+        self.stream(Method::VerifyTier, request, native::tier::verify_tier).await
+    }
+
+    async fn claim_tier(&self, request: Request<ClaimTierRequest>) -> Reply<ClaimTierResponse> {
+        self.unary_with_hint(Method::ClaimTier, request, native::tier::claim_tier).await
     }
 
     async fn scrub(&self, request: Request<ScrubRequest>) -> Reply<Self::ScrubStream> {

@@ -79,6 +79,8 @@ struct PartitionOut {
     source_clean_end: u64,
     stable_end: u64,
     gaps_end: u64,
+    evicted_end: u64,
+    evicted_bytes: u64,
 }
 
 #[derive(Serialize)]
@@ -192,6 +194,8 @@ fn topic_json(topic: Topic) -> TopicOut {
             source_clean_end: partition.source_clean_end,
             stable_end: partition.stable_end(),
             gaps_end: partition.gaps_end,
+            evicted_end: partition.evicted_end,
+            evicted_bytes: partition.evicted_bytes,
         })
         .collect();
     TopicOut { name, id, partitions, bytes_max, age_ms_max, fencing_token, token_required, mirror_of, cleanup_policy }

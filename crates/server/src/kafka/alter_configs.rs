@@ -84,16 +84,17 @@ async fn alter_defaults(
         .service
         .open_cluster_for(Permission::ALTER_CONFIGS)
         .map_err(|error| KafkaError::from(error).for_cluster())?;
-    let removed = CLUSTER_DEFAULT_KEYS.into_iter().filter(|key| base.configs.contains_key(key));
+    // Kafka has no broker setting for `remote.storage.enable`, so its clients neither see nor remove that default.
+    let keys = || CLUSTER_DEFAULT_KEYS.into_iter().filter(|key| key.definition().broker_name.is_some());
+    let removed = keys().filter(|key| base.configs.contains_key(key));
     let mut changes: DefaultChanges = removed.map(|key| (key, None)).collect();
 
     let duplicates = DuplicateKeys::among(configs.iter().map(|config| &config.name));
     for config in configs {
         duplicates.check(&config.name, "setting")?;
         let operation = parse_operation(config)?;
-        let Some(key) = CLUSTER_DEFAULT_KEYS.into_iter().find(|key| key.definition().broker_name == Some(&config.name))
-        else {
-            let names = CLUSTER_DEFAULT_KEYS.map(|key| key.definition().broker_name.unwrap_or_default()).join(", ");
+        let Some(key) = keys().find(|key| key.definition().broker_name == Some(&config.name)) else {
+            let names = keys().filter_map(|key| key.definition().broker_name).collect::<Vec<_>>().join(", ");
             let what = format!("{:.64} cannot be changed at run time; expected one of {names}", config.name);
             return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
         };

@@ -100,7 +100,7 @@ pub fn of_topic(service: &Service, settings: &Settings) -> Vec<DescribedConfig> 
 
 /// The cluster's default and the built-in one, under the name of the broker's setting.
 fn default_sources(service: &Service, settings: &Settings, key: ConfigKey) -> Vec<Synonym> {
-    let name = key.definition().broker_name.unwrap_or_default();
+    let name = key.definition().broker_name.unwrap_or(key.definition().name);
     let of_cluster = settings.inherited(key).map(|value| synonym(name, value, DescribedConfig::OF_CLUSTER));
     let built_in = default_config(service, key, settings).map(|value| synonym(name, &value, DescribedConfig::DEFAULT));
     of_cluster.into_iter().chain(built_in).collect()

@@ -134,7 +134,7 @@ impl From<ApiError> for KafkaError {
                 ErrorCode::TOPIC_AUTHORIZATION_FAILED
             }
             SecurityDisabled => ErrorCode::SECURITY_DISABLED,
-            Internal { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
+            Internal { .. } | TierUnavailable { .. } | EvictedRecordLost { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
             _ => ErrorCode::INVALID_REQUEST,
         };
         KafkaError { code, cause }

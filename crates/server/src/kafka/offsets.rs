@@ -12,6 +12,7 @@ use crate::batches::decode::inspect_batch;
 use crate::batches::scan::{BatchScan, ScannedBatch};
 use crate::read::Reader;
 use crate::service::Service;
+use futures_util::future::join_all;
 use seedlog_api::{ApiError, DECOMPRESSED_BYTES_MAX};
 use seedlog_auth::Permission;
 use seedlog_kafka::ErrorCode;
@@ -29,14 +30,17 @@ const MAX_TIMESTAMP_FROM_VERSION: i16 = 7;
 const EARLIEST_LOCAL_FROM_VERSION: i16 = 8;
 const NO_TIMESTAMP: i64 = -1;
 
+/// A search among evicted records waits for several requests to the bucket.
+const CONCURRENT_SEARCHES_MAX: usize = 8;
+
 pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let asked =
         request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|query| (&topic.name, query.partition)));
     let duplicates = DuplicateKeys::among(asked);
+    let has_tier = handler.service.monitor().state().tier.folder.is_some();
     let mut response = ListOffsetsResponse::default();
     for ByTopic { name, partitions: queries } in &request.topics {
-        let mut partitions = Vec::new();
-        for query in distinct(queries, |query| query.partition) {
+        let answer = async |query: &OffsetQuery| {
             let found = match duplicates.check((name, query.partition), "partition") {
                 Ok(()) => find_offset(handler, name, query, isolation(request.isolation_level)).await,
                 Err(error) => Err(error),
@@ -46,7 +50,16 @@ pub async fn list_offsets(handler: &Handler, request: ListOffsetsRequest) -> Lis
             if handler.version == 0 && found.offset >= 0 && query.max_offsets > 0 {
                 found.offsets.push(found.offset);
             }
-            partitions.push(ListedOffset { partition: query.partition, ..found });
+            ListedOffset { partition: query.partition, ..found }
+        };
+
+        // The first query goes alone, because it asks the leader for all of them.
+        let queries: Vec<&OffsetQuery> = distinct(queries, |query| query.partition).into_iter().collect();
+        let mut partitions = Vec::new();
+        while partitions.len() < queries.len() {
+            let count = if partitions.is_empty() || !has_tier { 1 } else { CONCURRENT_SEARCHES_MAX };
+            let answers: Vec<_> = queries[partitions.len()..].iter().take(count).map(|query| answer(query)).collect();
+            partitions.extend(join_all(answers).await);
         }
         response.topics.push(ByTopic { name: name.clone(), partitions });
     }
@@ -74,7 +87,7 @@ async fn find_offset(
     match query.timestamp {
         EARLIEST => Ok(listed_offset(offsets.start, NO_TIMESTAMP)),
         EARLIEST_LOCAL if handler.version >= EARLIEST_LOCAL_FROM_VERSION => {
-            Ok(listed_offset(offsets.start, NO_TIMESTAMP))
+            Ok(listed_offset(reader.state()?.local_start(), NO_TIMESTAMP))
         }
         LATEST => Ok(listed_offset(offsets.end, NO_TIMESTAMP)),
         MAX_TIMESTAMP if handler.version >= MAX_TIMESTAMP_FROM_VERSION => {

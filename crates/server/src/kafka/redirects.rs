@@ -98,7 +98,7 @@ pub struct Followers {
 /// Estimates the size of the partition's records from `offset` on, using their average size.
 pub fn bytes_behind(partition: &PartitionState, offset: u64) -> u64 {
     let records = partition.next_offset.saturating_sub(offset).min(partition.kept_records());
-    (u128::from(partition.kept_bytes) * u128::from(records) / u128::from(partition.kept_records().max(1))) as u64
+    (u128::from(partition.total_bytes()) * u128::from(records) / u128::from(partition.kept_records().max(1))) as u64
 }
 
 fn can_redirect(service: &Service, version: i16) -> bool {

@@ -41,7 +41,7 @@ pub async fn alter_topic(
         opened.dry_run(Some(&topic), change)?;
         return Ok(());
     }
-    topic.set(change).await.map_err(|error| handler.service.propose_error(error, name))?;
+    opened.set(&topic, change).await?;
     Ok(())
 }
 

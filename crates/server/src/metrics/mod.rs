@@ -22,6 +22,7 @@ mod reference;
 mod repair;
 #[cfg(test)]
 mod tests;
+mod tier;
 mod topics;
 mod transactions;
 
@@ -56,6 +57,7 @@ fn build(service: &Service, diagnostics: &Diagnostics, disk: Option<DiskUse>) ->
     topics::add(&mut page, service);
     compaction::add(&mut page, service.broker_status());
     compaction::add_erasure(&mut page, node);
+    tier::add(&mut page, service);
     groups::add(&mut page, service, diagnostics);
     transactions::add(&mut page, node);
     limits::add(&mut page, service);

@@ -44,7 +44,12 @@ const FROM_THE_START_ON: [(&str, &str); 27] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 71] = [
+const WITH_A_LOG: [(&str, &str); 76] = [
+    ("seedlog_tier_evicted_bytes", "gauge"),
+    ("seedlog_tier_backlog_bytes", "gauge"),
+    ("seedlog_tier_unavailable", "gauge"),
+    ("seedlog_tier_eviction_blocked", "gauge"),
+    ("seedlog_tier_deletion_blocked", "gauge"),
     ("seedlog_backup_success_timestamp_seconds", "gauge"),
     ("seedlog_backup_due_timestamp_seconds", "gauge"),
     ("seedlog_backup_gap_timestamp_seconds", "gauge"),

@@ -49,7 +49,7 @@ pub fn add(page: &mut MetricsPage, service: &Service) {
         kept,
     );
     let help = "Size of the records retained in a topic. An estimate after a trim";
-    page.gauges("topic_kept_bytes", help, ["topic"], sums(&topics, |it| it.kept_bytes));
+    page.gauges("topic_kept_bytes", help, ["topic"], sums(&topics, |it| it.total_bytes()));
     let help = "The sum of the next offsets of a topic's partitions";
     page.counters("topic_appended_records", help, ["topic"], sums(&topics, |it| it.next_offset));
     let help = "Size of all records ever appended to a topic";
@@ -102,5 +102,5 @@ pub fn add_partitions(page: &mut MetricsPage, name: &str, partitions: &[Partitio
     };
     add("partition_first_offset", "The offset of the first record of a partition", |it| it.first_offset);
     add("partition_next_offset", "The offset of the next record of a partition", |it| it.next_offset);
-    add("partition_kept_bytes", "The size of a partition's records. An estimate after a trim", |it| it.kept_bytes);
+    add("partition_kept_bytes", "The size of a partition's records. An estimate after a trim", |it| it.total_bytes());
 }

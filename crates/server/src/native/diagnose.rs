@@ -4,7 +4,7 @@ use crate::diagnostics::erasure::overdue_erasure;
 use crate::diagnostics::findings::findings;
 use crate::diagnostics::held_back::held_back;
 use crate::diagnostics::program::finding;
-use crate::diagnostics::{Diagnostics, compaction, group_findings};
+use crate::diagnostics::{Diagnostics, compaction, group_findings, tier};
 #[cfg(feature = "http")]
 use crate::metrics;
 use crate::service::Service;
@@ -49,6 +49,7 @@ pub async fn diagnose(
     let mut response = DiagnoseResponse { findings: findings(service.monitor()), ..DiagnoseResponse::default() };
     response.findings.extend(held_back(service).map(held_back_finding));
     response.findings.extend(overdue_erasure(service));
+    response.findings.extend(tier::findings(service));
     let compaction = service.broker_status().compaction();
     response.findings.extend(compaction::findings(&compaction, |topic| service.may_see_topic(topic)));
     response.findings.extend(

@@ -15,6 +15,7 @@ pub(crate) mod scrub;
 pub(crate) mod search;
 pub(crate) mod servers;
 pub(crate) mod survey;
+pub(crate) mod tier;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 

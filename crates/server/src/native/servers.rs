@@ -59,6 +59,8 @@ pub fn known_servers(service: &Service, diagnostics: &Diagnostics) -> GetServers
                 compaction::findings(&service.broker_status().compaction(), |topic| service.may_see_topic(topic));
             server.problems.extend(compaction.into_iter().map(|finding| finding.what));
             server.problems.extend(overdue_erasure(service).map(|it| format!("{}: {}", it.what, it.advice)));
+            let tier = crate::diagnostics::tier::findings(service);
+            server.problems.extend(tier.into_iter().map(|it| format!("{}; {}", it.what, it.advice)));
             server.held_back = held_back(service);
             let may_see = |user: &_| service.may_see_limit_user(user);
             server.limit_warnings = service.usage().limit_warnings.current(

@@ -117,9 +117,9 @@ pub async fn describe_topic(
 /// # Errors
 /// As [`create_topic`]; [`ApiError::Fenced`] if the topic's token is newer already.
 pub async fn set_topic(service: &Service, request: SetTopicRequest) -> Result<SetTopicResponse, ApiError> {
-    let topic = open_to_change(service, &request)?.topic(request.topic_id).await?;
-    let change = parse_change(service, request.change)?;
-    let set = topic.set(change).await.map_err(|error| service.propose_error(error, &request.topic))?;
+    let opened = open_to_change(service, &request)?;
+    let topic = opened.topic(request.topic_id).await?;
+    let set = opened.set(&topic, parse_change(service, request.change.clone())?).await?;
     Ok(SetTopicResponse { topic: Some(topic_message(set)) })
 }
 
@@ -265,7 +265,9 @@ fn topic_message(TopicInfo { name, id, settings, partitions }: TopicInfo) -> Top
     let partitions = partitions.iter().map(|partition| Partition {
         first_offset: partition.first_offset,
         next_offset: partition.next_offset,
-        bytes: partition.kept_bytes,
+        bytes: partition.total_bytes(),
+        evicted_end: partition.evicted.end,
+        evicted_bytes: partition.evicted.bytes,
         relocated_bytes: partition.relocated_bytes,
         last_time_ms: i64::try_from(partition.last_time_ms).unwrap_or(i64::MAX),
         clean_end: partition.compaction.clean_end,

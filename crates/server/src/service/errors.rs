@@ -4,7 +4,7 @@ use super::Service;
 use super::open::name_or_default;
 use crate::error::{from_change_error, from_propose_error, from_read_error};
 use seedlog_api::ApiError;
-use seedlog_broker::TrimError;
+use seedlog_broker::{TierFailure, TrimError};
 use seedlog_raft::{ChangeError, ProposeError, ReadError};
 use seedlog_runtime::ids::NodeId;
 use std::ops::Range;
@@ -43,6 +43,16 @@ impl Service {
                 ApiError::NotReady { what: why.to_string() }
             }
             _ => error,
+        }
+    }
+
+    /// `refuse` makes the error for a problem with the bucket from its description.
+    pub(crate) fn tier_error(&self, failure: TierFailure, refuse: impl FnOnce(String) -> ApiError) -> ApiError {
+        match failure {
+            TierFailure::Bucket(error) => refuse(error.to_string()),
+            TierFailure::Read(error) => self.read_error(error, ""),
+            TierFailure::Propose(error) => self.propose_error(error, ""),
+            TierFailure::GrowingBacklog(_) => ApiError::TierUnavailable { what: failure.to_string() },
         }
     }
 

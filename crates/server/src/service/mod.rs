@@ -10,6 +10,7 @@ mod errors;
 mod login;
 mod open;
 mod quota;
+mod tier;
 
 pub use auto_create::AutoCreate;
 pub(crate) use bookmarks::bookmark_message;

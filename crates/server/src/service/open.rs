@@ -236,10 +236,21 @@ impl AuthorizedTopic<'_> {
     }
 
     pub async fn create(&self, settings: TopicChange) -> Result<TopicInfo, ApiError> {
+        self.prepare(&settings).await?;
         let created = self.broker.topics().create(self.name, settings).await;
         let created = created.map_err(|error| self.service.propose_error(error, self.name))?;
         tracing::info!(topic = self.name, partitions = created.partitions.len(), "a client has created a topic");
         Ok(created)
+    }
+
+    /// Applies the whole change to `topic`, which has this name, or nothing.
+    pub async fn set(&self, topic: &Topic, change: TopicChange) -> Result<TopicInfo, ApiError> {
+        self.prepare(&change).await?;
+        topic.set(change).await.map_err(|error| self.service.propose_error(error, self.name))
+    }
+
+    async fn prepare(&self, change: &TopicChange) -> Result<(), ApiError> {
+        if change.enables_tiering() { self.service.prepare_tier(self.broker).await } else { Ok(()) }
     }
 
     /// Checks the creation of the topic, or the change of `existing`, against the state of this node.

@@ -4,6 +4,7 @@ use crate::service::Service;
 use crate::similar_names::similar_names;
 use seedlog_api::ApiError;
 use seedlog_api::v1::TopicConfig;
+use seedlog_broker::TierError;
 use seedlog_records::HEADER_BYTES;
 use seedlog_state::settings::{CONFIG_BYTES_MAX, ConfigChange, ConfigKey, ConfigSupport, Settings};
 
@@ -76,11 +77,18 @@ fn check_value(service: &Service, key: ConfigKey, given: &str) -> Result<String,
         ConfigSupport::Refused(_) if value != definition.default => {
             refuse(format!("expected {}, because {reason}", definition.default))
         }
+        _ if key == ConfigKey::RemoteStorage && value != definition.default && lacks_tier(service) => {
+            refuse(format!("expected {}, because {}", definition.default, TierError::NotConfigured))
+        }
         ConfigSupport::RefusedAboveMajority if value.parse().is_ok_and(is_above_majority) => {
             refuse(format!("expected at most {}, because {reason}", majority(service)))
         }
         _ => Ok(value),
     }
+}
+
+fn lacks_tier(service: &Service) -> bool {
+    service.broker_status().tier().access == Some(Err(TierError::NotConfigured))
 }
 
 /// Says which lower limit applies, if this node cannot honour the value of `max.message.bytes`.
@@ -97,11 +105,14 @@ pub fn describe_configs(service: &Service, settings: &Settings) -> Vec<TopicConf
         let definition = key.definition();
         let own = settings.configs.get(key);
         let value = own.or(settings.inherited(*key))?;
-        let note = lower_limit_note(service, *key, value).or(definition.support.reason().map(str::to_owned));
+        let is_local_limit = matches!(key, ConfigKey::LocalRetentionMs | ConfigKey::LocalRetentionBytes);
+        let untiered = (is_local_limit && !settings.is_tiered()).then_some("remote.storage.enable is false");
+        let note =
+            lower_limit_note(service, *key, value).or(definition.support.reason().or(untiered).map(str::to_owned));
         Some(TopicConfig {
             name: definition.name.to_owned(),
             value: value.clone(),
-            has_effect: definition.support == ConfigSupport::Enforced,
+            has_effect: definition.support == ConfigSupport::Enforced && untiered.is_none(),
             note: note.unwrap_or_default(),
             is_inherited: own.is_none(),
         })

@@ -38,10 +38,14 @@ pub fn check_default(service: &Service, key: ConfigKey, change: ConfigChange) ->
 
 /// Commits checked changes.
 pub async fn change_defaults(service: &Service, changes: DefaultChanges) -> Result<(), ApiError> {
-    let node = service.open_cluster_for(Permission::ALTER_CONFIGS)?.node();
+    let broker = service.open_cluster_for(Permission::ALTER_CONFIGS)?;
     // The feature level may just have been raised.
     service.confirm().await?;
-    let changed = node.submit_command(Command::SetTopicDefaults(changes)).await;
+    let command = Command::SetTopicDefaults(changes);
+    if command.enables_tiering() {
+        service.prepare_tier(broker).await?;
+    }
+    let changed = broker.node().submit_command(command).await;
     changed.map(drop).map_err(|error| service.propose_error(error, ""))
 }
 

@@ -47,7 +47,8 @@ impl LazyCheckpoint {
         Some(LazyCheckpoint { outline: outline.into(), encoded: Some(encoded) })
     }
 
-    /// The checkpoint's last entry, membership, feature level, ages and topics. The rest of its state may be missing.
+    /// The checkpoint's last entry, membership, feature level, ages and topics. Evictions and the rest of its state
+    /// may be missing.
     pub fn outline(&self) -> &Checkpoint {
         &self.outline
     }

@@ -11,12 +11,14 @@ use crate::cleaner::{ErasureChange, Extents};
 use crate::entry::{BadPayload, Entry, EntryId, EntryKind};
 use crate::groups::Groups;
 use crate::producers::Producers;
+use crate::tier::{Tier, TierChange, TierSection};
 use crate::topics::{NUMBER_MAX, PartitionId, Topics};
 use crate::transactions::Transactions;
 use crate::{Command, EntryDecision, FeatureLevel, Outcome, State};
 use bytes::Bytes;
 use sections::SectionTag;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The state, and the membership, after the entry `last`. `last` is `None` before the first entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -79,6 +81,10 @@ impl Checkpoint {
         if trims.is_empty() {
             return None;
         }
+        let topics = &self.state.topics;
+        if trims.iter().filter_map(|(id, _)| topics.partition(*id)).any(|it| topics.has_tiered_records(it)) {
+            return self.next_entry(&Command::Tier(TierChange::GiveUp(trims)));
+        }
         self.next_entry(&Command::Trim(trims))
     }
 
@@ -117,7 +123,7 @@ impl Checkpoint {
     /// ```text
     /// | version u8 | feature level u32, little endian |
     /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators, quotas |
-    /// | from level 7 on: erasures |
+    /// | from level 7 on: erasures, tier |
     /// ```
     /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
     /// read it and report that it needs an upgrade.
@@ -150,6 +156,8 @@ impl Checkpoint {
         }
         if state.level >= FeatureLevel::V0_3 {
             sections::put(&mut out, SectionTag::Erasures, &state.erasures);
+            let tier = TierSection { tier: Tier::clone(&state.tier), partitions: state.topics.tiered_rows() };
+            sections::put(&mut out, SectionTag::Tier, &tier);
         }
         out.into()
     }
@@ -187,6 +195,7 @@ impl Checkpoint {
             ownership: Default::default(),
             quotas: Default::default(),
             erasures: Default::default(),
+            tier: Default::default(),
         };
         let mut creators = None;
         if level >= FeatureLevel::V0_2 {
@@ -195,6 +204,9 @@ impl Checkpoint {
         }
         if level >= FeatureLevel::V0_3 {
             state.erasures = sections::take(&mut rest, SectionTag::Erasures)?;
+            let TierSection { tier, partitions } = sections::take(&mut rest, SectionTag::Tier)?;
+            state.tier = tier.into();
+            state.topics = Arc::unwrap_or_clone(state.topics).with_tiered_rows(partitions)?.into();
         }
         let state = state.with_ownership(creators)?;
         let HeadSection { last, membership, membership_id, .. } = head;

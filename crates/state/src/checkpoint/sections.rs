@@ -30,6 +30,8 @@ pub(crate) enum SectionTag {
     Quotas = 10,
     /// From level 7 on.
     Erasures = 11,
+    /// From level 7 on.
+    Tier = 12,
 }
 
 /// Encodes `value` as a section, and appends it to `out`.

@@ -56,7 +56,7 @@ pub struct ExtentSpan<'a> {
     pub bytes: Range<BytePosition>,
 }
 
-/// The extents of a partition. They cover it without a gap, from its trim point to `end_offset`.
+/// The extents of a partition. They cover it without a gap, from its local start to `end_offset`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Extents {
     pub list: Vec<Extent>,
@@ -128,8 +128,8 @@ impl Extents {
     /// copies. Returns `None` if the partition does not have these records, or if the extents would have a gap.
     pub fn with_relocation(&self, partition: &PartitionState, relocation: &Relocation, index: u64) -> Option<Extents> {
         let &Relocation { from, to, bytes_before, bytes, timestamp_ms_max, .. } = relocation;
-        let is_live = from < to && partition.first_offset < to && to <= partition.next_offset;
-        if !is_live || from > self.end_offset.max(partition.first_offset) {
+        let is_live = from < to && partition.local_start() < to && to <= partition.next_offset;
+        if !is_live || from > self.end_offset.max(partition.local_start()) {
             return None;
         }
 
@@ -154,7 +154,7 @@ impl Extents {
         let end_offset = to.max(self.end_offset);
         let end_bytes = if to < self.end_offset { self.end_bytes } else { bytes_after };
         let mut changed = Extents { list, end_offset, end_bytes };
-        changed.trim(partition.first_offset);
+        changed.trim(partition.local_start());
         Some(changed)
     }
 
@@ -166,7 +166,7 @@ impl Extents {
 
     /// Validates extents that were decoded from a checkpoint.
     pub fn is_consistent(&self, partition: &PartitionState) -> bool {
-        self.spans().next().is_some_and(|span| span.offsets.contains(&partition.first_offset))
+        self.spans().next().is_some_and(|span| span.offsets.contains(&partition.local_start()))
             && self.spans().all(|span| !span.offsets.is_empty())
             && self.end_offset <= partition.next_offset
     }

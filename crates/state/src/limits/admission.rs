@@ -137,6 +137,7 @@ impl Admission<'_> {
             | Command::ForgetTransactionalIds { .. }
             | Command::ResetTransactions
             | Command::Erasure(_)
+            | Command::Tier(_)
             | Command::NewRun { .. } => {}
             #[cfg(feature = "next_version")]
             Command::Next => {}

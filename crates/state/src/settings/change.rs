@@ -55,6 +55,10 @@ impl TopicChange {
         self
     }
 
+    pub fn enables_tiering(&self) -> bool {
+        matches!(self.configs.get(&ConfigKey::RemoteStorage), Some(ConfigChange::Set(value)) if value == "true")
+    }
+
     /// Whether the change may affect [`Settings::shows_append_time`](super::Settings::shows_append_time).
     pub(crate) fn may_switch_timestamps(&self) -> bool {
         self.configs.contains_key(&ConfigKey::TimestampType) || self.mirror_of.is_some()

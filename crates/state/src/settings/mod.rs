@@ -23,9 +23,18 @@ use value::{items, list};
 
 pub type Configs = BTreeMap<ConfigKey, String>;
 
+/// A quiet partition gets at most one small object in this time, unless its `segment.ms` is lower.
+const SMALL_OBJECT_AGE_MS: u64 = 3_600_000;
+
 /// The settings for which a cluster can have a default of its own.
-pub const CLUSTER_DEFAULT_KEYS: [ConfigKey; 3] =
-    [ConfigKey::RetentionMs, ConfigKey::RetentionBytes, ConfigKey::MaxMessageBytes];
+pub const CLUSTER_DEFAULT_KEYS: [ConfigKey; 6] = [
+    ConfigKey::RetentionMs,
+    ConfigKey::RetentionBytes,
+    ConfigKey::MaxMessageBytes,
+    ConfigKey::RemoteStorage,
+    ConfigKey::LocalRetentionMs,
+    ConfigKey::LocalRetentionBytes,
+];
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<StoredSetting>", into = "Vec<StoredSetting>")]
@@ -136,10 +145,12 @@ impl Settings {
     }
 
     /// The cluster's default, if it applies where the topic has no value of its own. A mirrored topic inherits no
-    /// retention, because it may be the only copy of the records that its source has lost.
+    /// retention, because it may be the only copy of the records that its source has lost. A compacted topic
+    /// inherits no tiering.
     pub fn inherited(&self, key: ConfigKey) -> Option<&String> {
         let is_retention = matches!(key, ConfigKey::RetentionMs | ConfigKey::RetentionBytes);
-        self.cluster_defaults.get(&key).filter(|_| !is_retention || self.mirror_of.is_empty())
+        let default = self.cluster_defaults.get(&key).filter(|_| !is_retention || self.mirror_of.is_empty());
+        default.filter(|_| key != ConfigKey::RemoteStorage || !self.cleanup().compacts)
     }
 
     /// The topic's own value or the inherited one, if that is a valid `T`.
@@ -176,9 +187,30 @@ impl Settings {
 
     /// The configured limits, whether or not the cleanup policy applies them.
     pub fn retention(&self) -> Retention {
-        // A negative value means no limit. Kafka's limit of 0 becomes the smallest one that `Retention` can express.
-        let limit = |key| self.number::<u64>(key).map_or(0, |limit| limit.max(1));
-        Retention { bytes_max: limit(ConfigKey::RetentionBytes), age_ms_max: limit(ConfigKey::RetentionMs) }
+        Retention { bytes_max: self.limit(ConfigKey::RetentionBytes), age_ms_max: self.limit(ConfigKey::RetentionMs) }
+    }
+
+    /// A negative value means no limit. Kafka's limit of 0 becomes the smallest one that [`Retention`] can express.
+    fn limit(&self, key: ConfigKey) -> u64 {
+        self.number::<u64>(key).map_or(0, |limit| limit.max(1))
+    }
+
+    /// Whether the leader uploads the topic's records to the bucket.
+    pub fn is_tiered(&self) -> bool {
+        self.number(ConfigKey::RemoteStorage).unwrap_or(false)
+    }
+
+    /// The limits beyond which the leader evicts uploaded records. There are none unless the topic is tiered.
+    pub fn local_retention(&self) -> Retention {
+        let limit = |key| if self.is_tiered() { self.limit(key) } else { 0 };
+        Retention { bytes_max: limit(ConfigKey::LocalRetentionBytes), age_ms_max: limit(ConfigKey::LocalRetentionMs) }
+    }
+
+    /// The age at which the leader uploads records that do not fill an object. `None` if it never does.
+    pub fn upload_age_ms(&self) -> Option<u64> {
+        let local_ms = Some(self.local_retention().age_ms_max).filter(|ms| *ms > 0)?;
+        let segment_ms = self.value(ConfigKey::SegmentMs).parse().unwrap_or(u64::MAX);
+        Some(local_ms.max(segment_ms.min(SMALL_OBJECT_AGE_MS)))
     }
 
     /// The retention limits that are enforced: none, unless the cleanup policy includes `delete`.

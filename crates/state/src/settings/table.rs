@@ -91,7 +91,7 @@ const FILES: &str = "all topics share the node's segment files";
 const SHARE_GROUPS: &str = "seedlog has no share groups";
 const SYNCS: &str = "a majority of the voters syncs each record before it is acknowledged";
 const THROTTLES: &str = "a reassignment moves no records";
-const TIERS: &str = "seedlog has no tiered storage";
+const TIERS: &str = "only remote.storage.enable and the local retention control tiered storage";
 
 // Each row is `key = topic setting / broker setting: support, type, default`. A new row goes to the end.
 table! {
@@ -125,8 +125,10 @@ table! {
 
     UncleanLeaderElection = "unclean.leader.election.enable" / "unclean.leader.election.enable":
         Refused(ELECTIONS), Boolean, "false";
+    /// Whether the records are uploaded to the bucket of the node setting `tier`. Not allowed for a compacted topic.
+    /// Disabling it deletes nothing, and brings nothing back to the disks.
     RemoteStorage = "remote.storage.enable":
-        Refused(TIERS), Boolean, "false";
+        Enforced, Boolean, "false";
     MaxDecompressedBytes = "max.decompressed.message.bytes" / "max.decompressed.message.bytes":
         Refused(DECOMPRESSION), Int(1, i32::MAX - 8), "2147483639";
     MinInSyncReplicas = "min.insync.replicas" / "min.insync.replicas":
@@ -159,7 +161,8 @@ table! {
     /// Compaction spares this many of a partition's newest bytes while the disk has room. It does not affect files.
     SegmentBytes = "segment.bytes" / "log.segment.bytes":
         Enforced, Int(1 << 20, i32::MAX), "1073741824";
-    /// Compaction spares the newest records for at most this time. It does not affect files or retention.
+    /// Compaction spares the newest records for at most this time. Below an hour, it lets tiered storage upload small
+    /// objects sooner. It does not affect files or retention.
     SegmentMs = "segment.ms" / "log.roll.ms":
         Enforced, Long(1), "604800000";
     SegmentJitterMs = "segment.jitter.ms" / "log.roll.jitter.ms":
@@ -178,10 +181,14 @@ table! {
         Stored(THROTTLES), Replicas, "";
     ThrottledFollowers = "follower.replication.throttled.replicas":
         Stored(THROTTLES), Replicas, "";
+    /// With `remote.storage.enable`, how long uploaded records stay on the disks. -1 and -2 mean no limit. CLI flag:
+    /// `--local-max-age`.
     LocalRetentionMs = "local.retention.ms" / "log.local.retention.ms":
-        Stored(TIERS), Long(-2), "-2";
+        Enforced, Long(-2), "-2";
+    /// With `remote.storage.enable`, how many uploaded bytes of a partition stay on the disks. -1 and -2 mean no limit.
+    /// CLI flag: `--local-max-bytes`.
     LocalRetentionBytes = "local.retention.bytes" / "log.local.retention.bytes":
-        Stored(TIERS), Long(-2), "-2";
+        Enforced, Long(-2), "-2";
     RemoteCopyLagMs = "remote.copy.lag.ms" / "log.remote.copy.lag.ms":
         Stored(TIERS), Long(-1), "0";
     RemoteCopyLagBytes = "remote.copy.lag.bytes" / "log.remote.copy.lag.bytes":

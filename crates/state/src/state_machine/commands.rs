@@ -131,6 +131,13 @@ impl State {
                 self.erasures.apply(change, entry.index, self.ages.counted_ms());
                 Outcome::Nothing
             }
+            Command::Tier(change) => {
+                if change.frees_space() {
+                    self.deleted_end = entry.index.saturating_add(1);
+                }
+                Arc::make_mut(&mut self.tier).apply(change, Arc::make_mut(&mut self.topics), entry.index);
+                Outcome::Nothing
+            }
             #[cfg(feature = "next_version")]
             Command::Next => Outcome::Nothing,
         })

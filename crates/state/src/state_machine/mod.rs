@@ -17,6 +17,7 @@ use crate::producers::{Producers, SequenceVerdict};
 use crate::quotas::Quotas;
 use crate::refusal::{BadTransaction, Refusal};
 use crate::retention::EntryAges;
+use crate::tier::Tier;
 use crate::topics::{DEFAULT_PARTITION, PartitionId, PartitionState, Placement, TopicInfo, Topics};
 use crate::transactions::{TransactionProgress, Transactions};
 use crate::{Command, FeatureLevel};
@@ -36,7 +37,7 @@ pub struct State {
     pub appended_records: u64,
     /// The index after the last entry that appended records.
     pub appended_end: u64,
-    /// The index after the last command that may have deleted records.
+    /// The index after the last command that may have deleted or evicted records.
     pub deleted_end: u64,
     /// The index after the last entry that relocated records.
     pub relocated_end: u64,
@@ -52,6 +53,7 @@ pub struct State {
     pub quotas: Arc<Quotas>,
     pub ages: EntryAges,
     pub erasures: Erasures,
+    pub tier: Arc<Tier>,
     pub history: History,
 }
 
@@ -301,16 +303,17 @@ impl State {
         ApplyTime { time_ms: self.time_ms, counted_ms: self.ages.counted_ms() }
     }
 
-    /// The index after the last entry whose age can matter: an append, or the end of a compaction pass.
+    /// The index after the last entry whose age can matter: an append, the end of a compaction pass, or a mark.
     pub fn aging_end(&self) -> u64 {
-        self.appended_end.max(self.relocated_end)
+        self.appended_end.max(self.relocated_end).max(self.tier.marked_end())
     }
 
     /// Estimates the size of a `.state` file with this state. The byte counters are upper bounds, so they are scaled
     /// down to typical values.
     pub fn estimated_bytes(&self) -> u64 {
         let topics = 64 * (self.topics.created_topic_count() + self.topics.created_partition_count())
-            + 24 * self.topics.extent_count();
+            + 24 * self.topics.extent_count()
+            + 128 * self.topics.partition_count_with_objects();
         let transactions = self.transactions.bytes() / 3 + 20 * self.topics.range_count();
         let access = self.access.estimated_bytes() + self.quotas.estimated_bytes();
         (topics + transactions + access + self.producers.bytes() / 5 + self.groups.bytes() / 2) as u64

@@ -99,6 +99,11 @@ impl Topics {
             return Err(BadTopic::DefaultCompacted.into());
         }
 
+        let has_tiered_records = || topic.partitions.iter().any(|id| self.has_tiered_records(&self.partitions[id]));
+        if topic.settings.cleanup().compacts && (topic.settings.is_tiered() || has_tiered_records()) {
+            return Err(BadTopic::TieredAndCompacted.into());
+        }
+
         let new_ids = self.next_id..next_id;
         topic.partitions = topic.partitions.iter().copied().chain(new_ids.clone()).collect();
         for new_id in new_ids {
@@ -135,6 +140,8 @@ impl Topics {
         for partition in &deleted.partitions {
             self.partitions.remove(&partition.id);
             self.set_extents(partition.id, Extents::default());
+            self.links.remove(&partition.id);
+            self.evicted_records -= partition.evicted_records();
             let range_count = self.ranges.remove(&partition.id).map_or(0, |ranges| ranges.len());
             self.range_holdings.remove(&Owner::Topic(partition.topic), range_count);
             self.kept_records -= partition.kept_records();

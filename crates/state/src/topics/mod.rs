@@ -1,9 +1,10 @@
 //! The replicated state of all topics and partitions, and the rules for appending, trimming and relocating records.
 //!
 //! `lifecycle.rs` creates, changes and deletes topics. `ranges.rs` tracks which offsets belong to open or aborted
-//! transactions.
+//! transactions, and `objects.rs` which are in the bucket.
 
 mod lifecycle;
+mod objects;
 pub(crate) mod partition;
 mod ranges;
 
@@ -20,6 +21,7 @@ use crate::invariants::{BrokenInvariant, require};
 use crate::owners::{Holdings, Owner};
 use crate::refusal::{BadTopic, Refusal};
 use crate::settings::{Settings, TimestampTypes};
+use crate::tier::Link;
 use crate::transactions::TransactionRanges;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -47,11 +49,16 @@ pub struct Topics {
     /// For the partitions that have open or aborted transactions.
     #[serde(with = "codec::map")]
     ranges: OrdMap<PartitionId, Arc<TransactionRanges>>,
+    /// For the partitions that have objects. A checkpoint stores them in another section.
+    #[serde(skip)]
+    links: OrdMap<PartitionId, Arc<[Link]>>,
     // The following fields are derived from the others.
     #[serde(skip)]
     by_name: OrdMap<Arc<str>, TopicId>,
     #[serde(skip)]
     kept_records: u64,
+    #[serde(skip)]
+    evicted_records: u64,
     #[serde(skip)]
     extent_count: usize,
     #[serde(skip)]
@@ -85,6 +92,8 @@ impl Default for Topics {
             partitions: OrdMap::unit(DEFAULT_PARTITION, PartitionState::default()),
             next_id: DEFAULT_PARTITION + 1,
             kept_records: 0,
+            evicted_records: 0,
+            links: OrdMap::new(),
             extents: OrdMap::new(),
             extent_count: 0,
             ranges: OrdMap::new(),
@@ -201,9 +210,9 @@ impl Topics {
         self.extents.values().flat_map(|extents| &extents.list).map(Extent::index).min()
     }
 
-    /// The first live record of the partition that is still in the entry that appended it.
+    /// The first local record of the partition that is still in the entry that appended it.
     pub fn first_unrelocated_offset(&self, partition: &PartitionState) -> u64 {
-        self.extents_of(partition.id).map_or(partition.first_offset, |extents| extents.end_offset)
+        self.extents_of(partition.id).map_or(partition.local_start(), |extents| extents.end_offset)
     }
 
     /// Moves the records to the entry `index`, and returns the partition's revision after it.
@@ -256,15 +265,23 @@ impl Topics {
     /// Deletes the records before `first_offset`. Returns the new trim point, or `None` if the partition was deleted.
     pub fn trim(&mut self, id: PartitionId, first_offset: u64) -> Option<u64> {
         let partition = self.partitions.get_mut(&id)?;
+        let evicted_before = partition.evicted_records();
         self.kept_records -= partition.trim(first_offset);
+        self.evicted_records -= evicted_before - partition.evicted_records();
         let first_offset = partition.first_offset;
+        self.drop_links_before(id, first_offset);
+        self.forget_before_local_start(id);
+        Some(first_offset)
+    }
 
+    /// Drops the extents and the aborted ranges of the records that have left the log.
+    fn forget_before_local_start(&mut self, id: PartitionId) {
+        let local_start = self.partitions[&id].local_start();
         if let Some(mut extents) = self.extents_of(id).cloned() {
-            extents.trim(first_offset);
+            extents.trim(local_start);
             self.set_extents(id, extents);
         }
-        self.drop_aborted_before(id, first_offset);
-        Some(first_offset)
+        self.drop_aborted_before(id, local_start);
     }
 
     /// Applies [`Command::ContinueAt`](crate::Command::ContinueAt), which moves the end of a mirrored partition
@@ -325,6 +342,7 @@ impl Topics {
         self.by_name = self.by_id.iter().map(|(id, topic)| (topic.name.clone(), *id)).collect();
         let kept = self.partitions().map(|it| it.next_offset.saturating_sub(it.first_offset));
         self.kept_records = kept.fold(0, u64::saturating_add);
+        self.evicted_records = self.partitions().map(PartitionState::evicted_records).fold(0, u64::saturating_add);
         self.extent_count = self.extents.values().map(|extents| extents.list.len()).sum();
         self.range_holdings = self.with_ranges().map(|(it, ranges)| (Owner::Topic(it.topic), ranges.len())).collect();
         self
@@ -353,6 +371,7 @@ impl Topics {
             && partition.id < self.next_id
             && partition.first_offset <= partition.next_offset
             && partition.compaction.clean_end <= partition.next_offset
+            && self.has_consistent_objects(partition)
             && partition.first_open_offset == oldest_open.map(|start| start.first_offset)
     }
 

@@ -1,6 +1,7 @@
 //! What the state machine knows about one partition.
 
 use crate::cleaner::CompactionState;
+use crate::tier::Evicted;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -45,8 +46,8 @@ pub struct PartitionState {
     pub next_offset: u64,
     /// Length of the frames of all batches that were ever appended.
     pub appended_bytes: u64,
-    /// The size of the frames from the trim point on. After a trim, this is an estimate that assumes records of equal
-    /// size.
+    /// The size of the frames from the local start on. After a trim or an eviction, this is an estimate that assumes
+    /// records of equal size.
     pub kept_bytes: u64,
     /// Length of the frames that were stored again, so that their segments could be purged.
     pub relocated_bytes: u64,
@@ -62,6 +63,9 @@ pub struct PartitionState {
     /// The first offset of the transactions that a restore or a recovery has aborted. The earlier cluster may have
     /// committed them.
     pub first_reset_offset: Option<u64>,
+    /// This type is released, so a checkpoint stores the field in another section, and an outcome lacks it.
+    #[serde(skip)]
+    pub evicted: Evicted,
 }
 
 /// Which records a reader gets.
@@ -92,9 +96,31 @@ impl PartitionState {
         self.next_offset - self.first_offset
     }
 
+    /// The first offset that the log has. Only the bucket has the records between the trim point and here.
+    pub fn local_start(&self) -> u64 {
+        self.first_offset.max(self.evicted.end)
+    }
+
+    pub fn local_records(&self) -> u64 {
+        self.next_offset - self.local_start()
+    }
+
+    pub fn evicted_records(&self) -> u64 {
+        self.local_start() - self.first_offset
+    }
+
+    pub fn is_evicted(&self, offset: u64) -> bool {
+        (self.first_offset..self.evicted.end).contains(&offset)
+    }
+
+    /// The estimated size of the local and the evicted records.
+    pub fn total_bytes(&self) -> u64 {
+        self.kept_bytes.saturating_add(self.evicted.bytes)
+    }
+
     /// The offsets that no compaction pass has covered.
     pub fn dirty_offsets(&self) -> Range<u64> {
-        self.compaction.clean_end.max(self.first_offset)..self.next_offset
+        self.compaction.clean_end.max(self.local_start())..self.next_offset
     }
 
     /// The estimated size of the frames with the dirty offsets.
@@ -110,22 +136,42 @@ impl PartitionState {
     /// Advances the trim point to `first_offset`, but not beyond the stable end. Returns the number of deleted offsets.
     pub(crate) fn trim(&mut self, first_offset: u64) -> u64 {
         let first_offset = first_offset.clamp(self.first_offset, self.stable_end());
-        let remaining = |bytes: u64, offsets: Range<u64>| {
-            let before = offsets.end - offsets.start;
-            let after = offsets.end.saturating_sub(first_offset).min(before);
-            (u128::from(bytes) * u128::from(after) / u128::from(before.max(1))) as u64
-        };
-
-        // Scale the clean and dirty parts separately, because the clean part has far fewer records per offset.
-        let dirty = self.dirty_offsets();
-        let clean_bytes = remaining(self.kept_bytes - self.dirty_bytes(), self.first_offset..dirty.start);
-        self.kept_bytes = clean_bytes + remaining(self.dirty_bytes(), dirty);
-        self.compaction.clean_bytes = clean_bytes;
+        self.shrink_local_bytes(first_offset);
+        let bytes = bytes_from(first_offset, self.first_offset..self.local_start(), self.evicted.bytes);
+        let end = self.evicted.end;
+        self.evicted = if first_offset < end { Evicted { end, bytes } } else { Evicted::default() };
 
         let deleted = first_offset - self.first_offset;
         self.first_offset = first_offset;
         deleted
     }
+
+    /// Advances the local start to `end`, but not beyond the stable end. Returns the number of evicted offsets.
+    pub(crate) fn evict(&mut self, end: u64) -> u64 {
+        let count = end.min(self.stable_end()).saturating_sub(self.local_start());
+        if count > 0 {
+            let (end, total_bytes) = (self.local_start() + count, self.total_bytes());
+            self.shrink_local_bytes(end);
+            self.evicted = Evicted { end, bytes: total_bytes - self.kept_bytes };
+        }
+        count
+    }
+
+    /// Reduces the sizes to those from `start` on.
+    fn shrink_local_bytes(&mut self, start: u64) {
+        // Scale the clean and dirty parts separately, because the clean part has far fewer records per offset.
+        let dirty = self.dirty_offsets();
+        let clean_bytes = bytes_from(start, self.local_start()..dirty.start, self.kept_bytes - self.dirty_bytes());
+        self.kept_bytes = clean_bytes + bytes_from(start, dirty, self.dirty_bytes());
+        self.compaction.clean_bytes = clean_bytes;
+    }
+}
+
+/// Estimates the size of the `offsets` from `start` on, if all of them have `bytes`.
+fn bytes_from(start: u64, offsets: Range<u64>, bytes: u64) -> u64 {
+    let before = offsets.end - offsets.start;
+    let after = offsets.end.saturating_sub(start).min(before);
+    (u128::from(bytes) * u128::from(after) / u128::from(before.max(1))) as u64
 }
 
 /// The offsets that a frame covers: those of its batch, and any gap before it. Every offset thus belongs to a frame.

@@ -92,7 +92,8 @@ pub fn bugs(args: &BugsArgs) -> Result<bool, String> {
 }
 
 fn measure(bug: &Bug, trial: &BugTrial<'_>, commit: &str, args: &BugsArgs) -> Result<MeasurementOutcome, String> {
-    let options = PlanOptions { nodes: bug.nodes, mirror: bug.mirror, workload: None };
+    let workload = bug.workload.as_deref().map(crate::workload::find).transpose()?.map(|it| it.name);
+    let options = PlanOptions { nodes: bug.nodes, mirror: bug.mirror, workload };
     let mut counts = Vec::new();
     let mut checks = BTreeSet::new();
     let mut first = None;

@@ -13,6 +13,8 @@ pub struct Bug {
     pub nodes: Option<u32>,
     /// The bug shows only where the log is mirrored.
     pub mirror: bool,
+    /// The bug shows only with this workload, so each seed gets it.
+    pub workload: Option<String>,
     /// A sweep would need thousands of seeds, so a scenario catches the bug instead.
     pub is_rare: bool,
 }
@@ -38,6 +40,7 @@ impl Bug {
             breaks: breaks.to_owned(),
             nodes,
             mirror: line("Mirror") == Some("yes"),
+            workload: line("Workload").map(str::to_owned),
             is_rare: line("Rare") == Some("yes"),
             patch,
         })

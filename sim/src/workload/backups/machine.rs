@@ -2,6 +2,7 @@
 //! stopped. At the end of a run, the last backup is restored, and must have the records of the log.
 
 use super::*;
+use crate::bucket::SimBucket;
 use crate::history::{Replica, ReplicaRecord};
 use rand::Rng as _;
 use seedlog_backup::{BackupSummary, Error as BackupError, Target};
@@ -9,7 +10,9 @@ use seedlog_runtime::blocking;
 use seedlog_runtime::disk::SimDisk;
 use seedlog_runtime::disk::sim::CrashAt;
 use seedlog_runtime::rng::keyed;
+use seedlog_state::State;
 use seedlog_state::topics::{PartitionState, TopicInfo};
+use seedlog_tier::{Folder, VerifyDepth};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -24,12 +27,14 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct BackupMachine {
     machine: ClientMachine,
     disk: SimDisk,
+    /// The target, unless that is on the disk.
+    bucket: Option<SimBucket>,
     /// A planned crash at a disk operation has happened.
     down: Arc<Notify>,
 }
 
 impl BackupMachine {
-    pub fn build(plan: &Plan, machine: ClientMachine) -> BackupMachine {
+    pub fn build(plan: &Plan, machine: ClientMachine, has_bucket: bool) -> BackupMachine {
         let disk = SimDisk::new(keyed(plan.seed, &["backup disk".into(), u64::from(plan.site).into()]).next_u64());
         let down = Arc::new(Notify::new());
         let notify = down.clone();
@@ -37,12 +42,26 @@ impl BackupMachine {
             machine.halt();
             notify.notify_one();
         }));
-        BackupMachine { machine, disk, down }
+        BackupMachine { machine, disk, bucket: has_bucket.then(|| SimBucket::new("sim://backup", plan.seed)), down }
+    }
+
+    fn target(&self, world: &World) -> Target {
+        match &self.bucket {
+            Some(bucket) => Target::bucket(bucket.client(world)),
+            None => Target::directory(Arc::new(self.disk.clone()), Path::new(DIR)),
+        }
+    }
+
+    fn set_bucket_faults(&self, faults: Option<BucketFaults>) {
+        if let Some((bucket, faults)) = self.bucket.as_ref().zip(faults) {
+            bucket.lock().faults = faults;
+        }
     }
 
     /// Takes backups until the clients stop.
     pub async fn work(self, plan: Plan, world: World, settings: Backups) {
         let mut rng = keyed(plan.seed, &["backups".into(), u64::from(plan.site).into()]);
+        self.set_bucket_faults(settings.bucket);
         while !world.is_stopping() {
             madsim::time::sleep(draw_pause(settings.pause_ms_mean, &mut rng)).await;
             if rng.random_bool(0.4) {
@@ -52,7 +71,7 @@ impl BackupMachine {
 
             let acked = acked_ends(&world);
             let mut backup =
-                self.spawn(take(self.disk.clone(), Caller::pinned_to(&plan, rng.random_range(1..=plan.nodes))));
+                self.spawn(take(self.target(&world), Caller::pinned_to(&plan, rng.random_range(1..=plan.nodes))));
             let ended = seedlog_runtime::select! {
                 taken = &mut backup => Some(taken.expect("the machine is up")),
                 () = self.down.notified() => None,
@@ -60,13 +79,24 @@ impl BackupMachine {
             };
             self.disk.disarm_crash();
             match ended {
-                Some(taken) => check_backup(&world, &acked, &taken),
+                Some(taken) => self.check_backup(&world, &acked, &taken),
                 None => {
                     world.event("the machine of the backups crashes");
                     world.count("backup_interrupted");
                     self.crash(rng.next_u64());
                 }
             }
+        }
+        self.set_bucket_faults(settings.bucket.map(BucketFaults::healed));
+    }
+
+    fn check_backup(&self, world: &World, acked: &[(TopicPartition, u64)], taken: &Result<BackupSummary, BackupError>) {
+        match taken {
+            // A late request of an earlier backup can replace the manifest.
+            Err(error @ (BackupError::File { .. } | BackupError::Busy { .. })) if self.bucket.is_some() => {
+                world.event(format!("the backup meets a fault of its bucket: {error}"));
+            }
+            _ => check_backup(world, acked, taken),
         }
     }
 
@@ -82,13 +112,13 @@ impl BackupMachine {
             let node = caller.node();
             let acked = acked_ends(world);
             let taken =
-                self.spawn(take(self.disk.clone(), Caller::pinned_to(plan, node))).await.expect("the machine is up");
-            check_backup(world, &acked, &taken);
+                self.spawn(take(self.target(world), Caller::pinned_to(plan, node))).await.expect("the machine is up");
+            self.check_backup(world, &acked, &taken);
             if world.has_failed() {
                 return None;
             }
             if taken.is_ok_and(|taken| taken.is_confirmed) {
-                return Some(target(self.disk.clone()));
+                return Some(self.target(world));
             }
             caller.fail_over();
             madsim::time::sleep(Duration::from_millis(100)).await;
@@ -112,12 +142,8 @@ impl BackupMachine {
     }
 }
 
-fn target(disk: SimDisk) -> Target {
-    Target::directory(Arc::new(disk), Path::new(DIR))
-}
-
-async fn take(disk: SimDisk, mut caller: Caller) -> Result<BackupSummary, BackupError> {
-    seedlog_backup::take(&mut target(disk), caller.client(), |_, _| {}).await
+async fn take(mut target: Target, mut caller: Caller) -> Result<BackupSummary, BackupError> {
+    seedlog_backup::take(&mut target, caller.client(), |_, _| {}).await
 }
 
 fn acked_ends(world: &World) -> Vec<(TopicPartition, u64)> {
@@ -160,6 +186,7 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
     }
 
     let plan = seedlog_backup::plan(&mut target, None).await.map_err(|error| error.to_string())?;
+    check_evicted_records(plan.state().clone(), &world).await?;
     let disk: Arc<dyn seedlog_runtime::disk::Disk> = Arc::new(disk);
     let restored = plan.write(&disk, Path::new(RESTORED)).await.map_err(|error| error.to_string())?;
     if !restored.lacking.is_empty() {
@@ -174,9 +201,8 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
         let seedlog_log::OpenedLog { reader, writer, .. } = log.map_err(|error| error.to_string())?;
         compaction::copies::check_restored(&world, &reader, &writer.state().topics);
         for place in world.existing_partitions() {
-            let Some(&PartitionState { id, first_offset, next_offset: end, .. }) = find(&restored.topics, place) else {
-                continue;
-            };
+            let Some(partition) = find(&restored.topics, place) else { continue };
+            let (id, first_offset, end) = (partition.id, partition.local_start(), partition.next_offset);
             let mut records: Vec<ReplicaRecord> = Vec::new();
             while first_offset + (records.len() as u64) < end {
                 let location = writer.state().topics.location(id);
@@ -191,4 +217,14 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
         Ok(())
     })
     .await
+}
+
+/// The bucket must have the evicted records of a recent backup.
+async fn check_evicted_records(state: State, world: &World) -> Result<(), String> {
+    let Some(location) = &state.tier.folder else { return Ok(()) };
+    let bucket = world.lock().bucket.clone();
+    let folder = Folder::new(bucket.read_only_client(world), location.id);
+    let verified = seedlog_tier::verify(folder, &state.topics, VerifyDepth::Content, |_| {}).await;
+    let lost = verified.map_err(|error| error.to_string())?.lost;
+    if lost.is_empty() { Ok(()) } else { Err(format!("tiered storage lacks {lost:?}")) }
 }

@@ -1,4 +1,4 @@
-//! Incremental backups from a machine that sometimes loses power.
+//! Incremental backups from a machine that sometimes loses power, to its disk or to a bucket that fails.
 //!
 //! At the end, a new cluster starts from a backup that lacks the last records, and must not repeat a producer id. The
 //! last backup is restored completely, up to an offset and a time, and to the middle of a compaction pass and of a
@@ -11,6 +11,7 @@ pub mod restored;
 
 use super::native::Native;
 use super::{compaction, transactions};
+use crate::bucket::BucketFaults;
 use crate::client::*;
 use machine::BackupMachine;
 use seedlog_runtime::clock;
@@ -23,11 +24,13 @@ const BACKUP: u32 = 850;
 pub struct Backups {
     /// The mean pause between two backups.
     pub pause_ms_mean: u64,
+    /// If set, the target is a bucket with these faults. Otherwise it is a directory.
+    pub bucket: Option<BucketFaults>,
 }
 
 impl Default for Backups {
     fn default() -> Backups {
-        Backups { pause_ms_mean: 3_000 }
+        Backups { pause_ms_mean: 3_000, bucket: None }
     }
 }
 
@@ -45,13 +48,14 @@ impl Workload for Backups {
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Backups> {
         Native::ensure_producer(plan);
-        Some(Backups { pause_ms_mean: rng.random_range(200..=plan.trouble_ms / 5) })
+        let pause_ms_mean = rng.random_range(200..=plan.trouble_ms / 5);
+        Some(Backups { pause_ms_mean, bucket: rng.random_bool(0.3).then(|| BucketFaults::draw(rng)) })
     }
 
     fn start(self, clients: &mut Clients) {
         let plan = clients.plan().clone();
         let world = clients.world().clone();
-        let machine = BackupMachine::build(&plan, *clients.machine(BACKUP));
+        let machine = BackupMachine::build(&plan, *clients.machine(BACKUP), self.bucket.is_some());
         // The task that crashes the machine must run on another one.
         clients.spawn_writer(READER, machine.clone().work(plan.clone(), world.clone(), self));
         #[cfg(madsim)]

@@ -95,9 +95,9 @@ async fn restore_until(
                 return Err(format!("it ends at offset {}, expected {end}", restored.next_offset));
             }
 
-            let read = log.reader.values(topics.location(restored.id), restored.first_offset, end, 100_000, 1 << 30);
+            let read = log.reader.values(topics.location(restored.id), restored.local_start(), end, 100_000, 1 << 30);
             let read = read.map_err(|error| error.to_string())?;
-            let expected = records.range(restored.first_offset..end).map(|(_, it)| &it.record.value);
+            let expected = records.range(restored.local_start()..end).map(|(_, it)| &it.record.value);
             if read.iter().map(|value| &value.bytes).eq(expected) {
                 Ok(())
             } else {

@@ -49,6 +49,7 @@ async fn start(backups: &BackupMachine, source: &Plan, world: &World) -> Option<
     let plan = Plan { site: SITE, nodes: 1, ..source.clone() };
     let mut config = agent_config(1, &plan, &plan.config, world.lock().level_of(1), 0);
     config.scrub_bytes_per_s = 0;
+    config.tier = crate::workload::tiering::node_settings(&plan, world);
     let node = Handle::current().create_node().name("restored").ip(config.rpc_addr.ip()).build();
     NetSim::current().add_dns_record(&name(SITE, 1), config.rpc_addr.ip());
     let cluster = RestoredCluster { plan: plan.clone(), machine: node.id() };

@@ -28,10 +28,10 @@ pub fn check_restored(world: &World, reader: &Reader, topics: &Topics) {
     }
 }
 
-/// The committed records of a partition of a restored log.
+/// The committed and local records of a partition of a restored log.
 pub fn read_all(reader: &Reader, topics: &Topics, partition: &PartitionState) -> Result<Vec<StoredValue>, ReadError> {
     let mut values = Vec::new();
-    let mut unread = partition.first_offset..partition.next_offset;
+    let mut unread = partition.local_start()..partition.next_offset;
     while !unread.is_empty() {
         let batches = reader.read(&topics.location(partition.id), unread.clone(), 256, 1 << 20)?;
         values.extend(seedlog_log::values(&batches.list, unread.start));

@@ -168,7 +168,7 @@ impl Consumer {
         self.positions[nth].caught_up_ns = since_ns.or(has_caught_up.then(now_ns)).filter(|_| preferred_replica < 0);
     }
 
-    /// A record of any partition must end the wait.
+    /// A local record of any partition must end the wait, whatever the bucket does.
     fn check_delay(&self, node: u32, called_ns: u64) {
         for (nth, &FetchPosition { place, next, .. }) in (1..).zip(&self.positions) {
             let client = self.context.client;
@@ -177,7 +177,8 @@ impl Consumer {
                 "client {client} waited at node {node} for offset {next} of {place}, partition {nth} of the {count} in its Fetch"
             );
             self.context.world.verify("liveness", request, |model| {
-                let committed = model.partition(place)?.records.get(&next);
+                let partition = model.partition(place)?;
+                let committed = partition.records.get(&next).filter(|_| !partition.is_evicted(next));
                 let Some(applied_ns) = committed.and_then(|it| model.applied_ns(node, it.appended_index)) else { return Ok(()) };
                 match (now_ns() - applied_ns.max(called_ns)) / 1_000_000 {
                     ..=WOKEN_WITHIN_MS => Ok(()),
@@ -241,7 +242,8 @@ impl Consumer {
             self.fail("in order", format!("it asked for offset {next} of {place}, and got {}", first.offset));
         }
 
-        let is_passed_over = records.is_empty() && next < range.end && !is_redirected;
+        let is_evicted = world.lock().model.partition(place).is_ok_and(|it| it.is_evicted(next));
+        let is_passed_over = records.is_empty() && next < range.end && !is_redirected && !is_evicted;
         if is_passed_over && passed_over > 2 * self.positions.len() {
             let others = if has_records { "only other partitions" } else { "no records" };
             self.fail(

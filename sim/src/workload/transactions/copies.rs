@@ -30,7 +30,7 @@ pub fn check_restored(world: &World, reader: &seedlog_log::Reader, state: &State
                 matches!(it.fate, CommitStatus::Committed { index: ended } if ended <= index)
                     && it.removal.is_none_or(|removal| removal.index > index)
             };
-            let appended = model.partition(place)?.records.range(restored.first_offset..).map(|(_, it)| it);
+            let appended = model.partition(place)?.records.range(restored.local_start()..).map(|(_, it)| it);
             let expected: Vec<_> = appended.filter(is_kept).map(|it| (it.record.offset, &it.record.value)).collect();
             let found: Vec<_> = read.iter().map(|value| (value.offset, &value.bytes)).collect();
             if found == expected { Ok(()) } else { Err(format!("it has {found:?}, expected {expected:?}")) }

@@ -5,10 +5,13 @@ use super::error::SettingError;
 use super::layers::Setting;
 use super::settings::{Settings, machine_name, names};
 use super::source::SettingSource;
+use super::value::Url;
 use crate::args::resolve;
 use crate::args::size::Size;
 use crate::node::tls_mark;
-use seedlog_agent::{ClientAddrs, Config};
+use seedlog_agent::{ClientAddrs, Config, TierSettings};
+use seedlog_backup::S3Bucket;
+use seedlog_runtime::bucket::BucketError;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::file_bytes_max;
 use seedlog_runtime::host_port::HostPort;
@@ -16,9 +19,13 @@ use seedlog_runtime::memory::{self, Budget};
 use seedlog_runtime::network::is_in_container;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 const LOOKUP_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Few, so that an operator soon learns of a failure. The node tries again by itself.
+const TIER_RETRIES_MAX: usize = 2;
 
 #[derive(Debug, Clone, Copy)]
 pub struct ListenAddrs {
@@ -78,6 +85,7 @@ impl Settings {
         self.security().apply(&mut config).await?;
         config.http_hosts = self.http_hosts(&config);
         config.schema_registry = self.open_schema_registry()?;
+        config.tier = self.tier_settings()?;
 
         self.configure_limits(&mut config)?;
         config.heartbeat = Duration::from_millis(self.heartbeat_ms.value);
@@ -86,6 +94,14 @@ impl Settings {
         config.check().map_err(|bad| self.out_of_range(bad.name(), bad.to_string()))?;
         self.check_segments_fit()?;
         Ok(config)
+    }
+
+    fn tier_settings(&self) -> Result<Option<TierSettings>, SettingError> {
+        let Some(Setting { value: Url(url), from }) = &self.tier else { return Ok(None) };
+        let invalid =
+            |error: BucketError| SettingError::Invalid { name: "tier", from: from.clone(), why: error.to_string() };
+        let bucket = Arc::new(S3Bucket::open(url, TIER_RETRIES_MAX).map_err(invalid)?);
+        Ok(Some(TierSettings { bucket, delete_delay: Duration::from_millis(self.tier_delete_delay.value.0) }))
     }
 
     /// Sets the limits of requests, memory and disk space.

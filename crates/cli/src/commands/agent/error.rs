@@ -55,7 +55,7 @@ pub enum SettingError {
     #[error("gossip-key-file ({from}): {error}")]
     GossipKeys { error: BadKeyFile, from: SettingSource },
     #[error("{name} ({from}): {why}")]
-    SchemaRegistry { name: &'static str, from: SettingSource, why: String },
+    Invalid { name: &'static str, from: SettingSource, why: String },
     #[error("debug-dir ({from}): cannot create files in {}: {error}", dir.display())]
     DebugDir { dir: PathBuf, from: SettingSource, error: std::io::Error },
     #[error("{message} ({from})")]

@@ -40,7 +40,7 @@ impl Settings {
                 BadRegistrySettings::Ca => ca.error(&why),
                 _ => None,
             };
-            of_file.unwrap_or(SettingError::SchemaRegistry { name: "schema-registry", from: url.from.clone(), why })
+            of_file.unwrap_or(SettingError::Invalid { name: "schema-registry", from: url.from.clone(), why })
         })?;
         Ok(Some(Arc::new(registry)))
     }
@@ -49,12 +49,12 @@ impl Settings {
 impl FileSetting<'_> {
     fn read(&self, read: fn(&Path) -> Result<String, String>) -> Result<Option<String>, SettingError> {
         let Some(Setting { value: path, from }) = self.given else { return Ok(None) };
-        read(path).map(Some).map_err(|why| SettingError::SchemaRegistry { name: self.name, from: from.clone(), why })
+        read(path).map(Some).map_err(|why| SettingError::Invalid { name: self.name, from: from.clone(), why })
     }
 
     /// An error about this setting, if it is given.
     fn error(&self, why: &str) -> Option<SettingError> {
-        Some(SettingError::SchemaRegistry { name: self.name, from: self.given?.from.clone(), why: why.to_owned() })
+        Some(SettingError::Invalid { name: self.name, from: self.given?.from.clone(), why: why.to_owned() })
     }
 }
 

@@ -21,6 +21,8 @@ use std::sync::LazyLock;
 /// By default, a call that takes this long is traced even if it was not sampled.
 const DEFAULT_TRACE_SLOW_MS: u64 = 500;
 
+const DEFAULT_TIER_DELETE_DELAY_MS: u64 = 7 * 24 * 3_600_000;
+
 settings! {
     "The node and its cluster" {
         /// Data directory (required); created if it does not exist
@@ -126,6 +128,13 @@ settings! {
         heartbeat_ms: Setting<u64> = defaults().heartbeat.as_millis() as u64, same;
         /// Rate of the background check for damaged data, in bytes per second; 0 disables it
         scrub_rate: Setting<Size> = Size(defaults().scrub_bytes_per_s);
+    }
+    "Tiered storage" {
+        /// Bucket and prefix for the records of tiered topics, such as s3://my-archive/tier; credentials, region and
+        /// endpoint come from the AWS_* variables
+        tier: Option<Setting<Url>>, same;
+        /// How long the bucket keeps trimmed and deleted records; an older backup may lack them when it is restored
+        tier_delete_delay: Setting<Age> = Age(DEFAULT_TIER_DELETE_DELAY_MS), same;
     }
     "Schemas" {
         /// Schema registry for showing and searching Avro, Protobuf and JSON Schema records, such as

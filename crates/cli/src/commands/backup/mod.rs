@@ -14,13 +14,15 @@ use clap::Args;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use seedlog_backup::{BackupSummary, Error, Target, missed_between, take};
+use seedlog_backup::{BackupSummary, Error, S3Bucket, Target, missed_between, take};
 use seedlog_log::DataDir;
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use serde_json::json;
 use std::path::Path;
 use std::sync::Arc;
+
+const BUCKET_RETRIES_MAX: usize = 10;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -143,7 +145,10 @@ async fn create(
         }
     }
     if missed_records > 0 {
-        report::warn(&format!("the backup lacks {missed_records} records that the cluster has deleted"), &missed);
+        report::warn(
+            &format!("the backup lacks {missed_records} records that the cluster has deleted or evicted"),
+            &missed,
+        );
     }
 
     if let Some(readable) = permissions::open_to_others(Path::new(&locations.current)) {
@@ -156,11 +161,13 @@ async fn create(
         "new_records": new_records,
         "new_bytes": new_bytes,
         "missed_records": missed_records,
+        "evicted_records": report::evicted_records(&topics),
         "missed": report::offsets_json(&missed),
         "confirmed": is_confirmed,
     });
 
-    let text = format!("new records in the backup: {new_records}; topics: {}\n", topics.len());
+    let evicted = report::evicted_text(report::evicted_records(&topics));
+    let text = format!("new records in the backup: {new_records}; topics: {}\n{evicted}", topics.len());
     let mut exit = output::change(format, &as_json, &text);
     if !is_confirmed {
         let what = format!("{addr} has no leader, so the backup may lack acknowledged records; try another node");
@@ -176,7 +183,8 @@ fn is_bucket(target: &str) -> bool {
 /// Reads the TARGET of a command.
 fn parse_target(given: &str) -> Result<Target, Failure> {
     if is_bucket(given) {
-        return Target::bucket(given).map_err(Failure::usage);
+        let invalid = |error| Failure::usage(format!("{given} is not a valid backup target: {error}"));
+        return Ok(Target::bucket(Arc::new(S3Bucket::open(given, BUCKET_RETRIES_MAX).map_err(invalid)?)));
     }
     let dir = local_path::absolute(given.as_ref(), "a local directory or s3://BUCKET/FOLDER")?;
     let disk = Arc::new(RealDisk::new());

@@ -10,12 +10,15 @@ use crate::node::{new_dir, report};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_agent::NewCluster;
-use seedlog_backup::{RestorePoint, RestoreSummary, plan};
+use seedlog_backup::{PartitionRange, RestorePoint, RestoreSummary, S3Bucket, plan};
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::disk::{Disk, RealDisk};
 use seedlog_runtime::text::shell_word;
 use seedlog_runtime::{blocking, clock};
+use seedlog_state::State;
+use seedlog_tier::{Folder, VerifyDepth};
 use serde_json::json;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -64,9 +67,13 @@ pub struct RestoreArgs {
     #[arg(long)]
     pub partial: bool,
 
-    /// Remove the retention limits from all topics, so that the new cluster does not delete restored records
+    /// Remove the retention limits from all topics, so that the new cluster neither deletes nor evicts restored records
     #[arg(long)]
     pub without_retention: bool,
+
+    /// Check the evicted records at this copy of the tiered storage [default: the `tier` of the backed-up cluster]
+    #[arg(long, value_name = "URL")]
+    pub tier: Option<String>,
 
     /// Name of the new node, as for `seedlog agent` [default: the host name]
     #[arg(long, value_name = "NAME")]
@@ -86,6 +93,15 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
                     moment, or use --partial for a log without these records (`seedlog backup verify` shows whether \
                     the backup has them):";
         return Err(Failure::new(report::with_offset_list(what, plan.lacking())));
+    }
+
+    if let Err(what) = check_evicted_records(plan.state(), args.tier.as_deref()).await {
+        if !args.partial {
+            return Err(Failure::new(format!(
+                "nothing was restored; use --partial to restore anyway, although {what}"
+            )));
+        }
+        print_message("WARN", what);
     }
 
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new());
@@ -125,6 +141,20 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
         shell_word(dir.display()),
     );
     output::change(format, &as_json, &text)
+}
+
+/// Checks that the bucket has the records that the restored log has evicted. `url` replaces that of the state.
+async fn check_evicted_records(state: &State, url: Option<&str>) -> Result<(), String> {
+    let topics = &state.topics;
+    let Some(folder) = state.tier.folder.as_ref().filter(|_| topics.local_records() < topics.kept_records()) else {
+        return Ok(());
+    };
+    let unchecked = |error: &dyn Display| format!("the evicted records cannot be checked: {error}");
+    let bucket = S3Bucket::open(url.unwrap_or(&folder.url), super::BUCKET_RETRIES_MAX).map_err(|it| unchecked(&it))?;
+    let verified = seedlog_tier::verify(Folder::new(Arc::new(bucket), folder.id), topics, VerifyDepth::Listing, |_| {});
+    let lost = verified.await.map_err(|error| unchecked(&error))?.lost;
+    let lost: Vec<_> = lost.into_iter().filter_map(|(id, range)| PartitionRange::of(topics, id, range)).collect();
+    if lost.is_empty() { Ok(()) } else { Err(report::with_offset_list("tiered storage lacks evicted records:", &lost)) }
 }
 
 /// The point in time that the `--until` flags select.
@@ -170,6 +200,11 @@ fn print_warnings(restored: &RestoreSummary) {
         print_message("WARN", format_args!("the partitions that begin after offset 0 were trimmed; {undo}"));
     }
 
+    if topics.iter().any(|topic| topic.settings.is_tiered()) || report::evicted_records(topics) > 0 {
+        let what = "the new cluster shares the tiered storage of the old one, and needs the setting `tier`; when the old \
+                    one is gone, run `seedlog tier claim`";
+        print_message("WARN", what);
+    }
     let limited = topics.iter().filter(|topic| !topic.settings.effective_retention().keeps_all()).count() as u64;
     if limited > 0 {
         let what = "the new cluster applies it immediately, and may delete restored records; see --without-retention";

@@ -2,7 +2,7 @@
 
 use crate::args::moment;
 use crate::failure::{Exit, Failure};
-use crate::node::report::range_json;
+use crate::node::report::{evicted_text, range_json};
 use crate::output::table::table;
 use crate::output::{self, Output};
 use clap::Args;
@@ -26,12 +26,13 @@ pub struct VerifyBackupArgs {
 
 pub async fn run(args: VerifyBackupArgs, format: Output) -> Exit {
     let verified = verify(&mut super::parse_target(&args.target)?).await.map_err(Failure::new)?;
-    let VerifiedBackup { cluster_id, taken_ms, topics, missed_records, chunks, bytes } = verified;
+    let VerifiedBackup { cluster_id, taken_ms, topics, missed_records, evicted_records, chunks, bytes } = verified;
     let as_json = json!({
         "cluster_id": cluster_id,
         "taken_ms": taken_ms,
         "topics": topics.iter().map(topic_json).collect::<Value>(),
         "missed_records": missed_records,
+        "evicted_records": evicted_records,
         "chunks": chunks,
         "bytes": bytes,
     });
@@ -41,9 +42,10 @@ pub async fn run(args: VerifyBackupArgs, format: Output) -> Exit {
         "{verdict}: {bytes} bytes in {}\n\
          taken    {}\n\
          cluster  {cluster_id}\n\
-         missed   {missed_records} records between two backups\n\n{}",
+         missed   {missed_records} records between two backups\n{}\n{}",
         output::counted(chunks as u64, "chunk"),
         moment::format_timestamp(taken_ms as i64),
+        evicted_text(evicted_records),
         table(["TOPIC", "PARTITION", "OFFSETS", "DELETED"], topics.iter().flat_map(rows)),
     );
     output::result(format, &as_json, &text)

@@ -22,7 +22,8 @@ if you interrupt the command.
 
 Back up first: a backup cannot copy the erased part of the log afterwards. Existing backups and mirrors keep their
 own copies of the deleted records. Values that compaction has not reached yet, the records of aborted transactions
-and the rest of a partly trimmed batch do not count as deleted, and remain.
+and the rest of a partly trimmed batch do not count as deleted, and remain. Tiered storage keeps deleted records
+for tier-delete-delay, and for as long as their object has a live record.
 
 Examples:
   seedlog cluster erase-deleted
@@ -114,7 +115,7 @@ pub async fn erase_deleted(args: EraseDeletedArgs, format: Output) -> Exit {
     let (cluster, timeout) = connect::cluster_of(node, &connection).await?;
     cluster.erase_deleted().await.map_err(|error| Failure::change(&addr, error))?;
     wait_until_erased(&cluster, timeout).await?;
-    let text = "all members have erased the deleted records; see --help for what remains\n";
+    let text = "all members have erased the deleted records; see --help for what remains, such as tiered storage\n";
     output::change(format, &json!({ "is_erased": true }), text)
 }
 

@@ -83,6 +83,9 @@ fn cutover_hint(obstacle: &CutoverObstacle) -> &'static str {
             "; let the group catch up, raise the retention at the source, or delete the group on both sides"
         }
         TimestampsWouldChange { .. } => "; run `seedlog cluster raise-level` at the destination",
+        TieredCopyOfCompacted { .. } => {
+            "; run `seedlog topic delete` for it at the destination, so that it is copied again"
+        }
         OffsetsOnlyInCopy { .. } => "; run `seedlog group delete` for them at the destination, and try again",
         KeysDiffer { .. } => {
             "; raise the topic's delete.retention.ms at the source, and run `seedlog topic delete` for it at the \

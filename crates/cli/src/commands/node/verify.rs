@@ -2,6 +2,7 @@
 
 use crate::failure::{DAMAGED, Exit, Failure};
 use crate::node::report::topics_json;
+use crate::node::report::{evicted_records, evicted_text};
 use crate::node::stopped;
 use crate::output::{self, Output};
 use clap::Args;
@@ -183,6 +184,7 @@ fn as_text(report: &VerifyReport, is_tail_lost: bool) -> String {
     if let Some(lacking) = report.end.as_ref().and_then(missing_records_text) {
         let _ = writeln!(out, "INCOMPLETE: {lacking}");
     }
+    out += &evicted_text(report.end.as_ref().map_or(0, |end| evicted_records(&end.topics)));
     if is_tail_lost {
         out += "INCOMPLETE: this node lost the end of its log, and had not recovered the entries when it stopped. It \
                 may lack acknowledged records.\n";
@@ -209,6 +211,7 @@ fn as_json(report: &VerifyReport) -> Value {
     let path = |path: &PathBuf| path.display().to_string();
     json!({
         "sound": report.is_sound(),
+        "evicted_records": report.end.as_ref().map(|end| evicted_records(&end.topics)),
         "segments": report.segments.iter().map(|segment| json!({
             "file": path(&segment.store),
             "first_index": segment.first_index,

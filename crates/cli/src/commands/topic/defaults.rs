@@ -1,6 +1,7 @@
-//! `seedlog topic defaults`: shows or changes the cluster's defaults for retention and message size. If a change may
+//! `seedlog topic defaults`: shows or changes the cluster's defaults for retention, tiering and message size. If a change may
 //! delete existing records, the command estimates the loss and asks for confirmation.
 
+use super::local_limits::{LocalLimitFlags, tiering_text};
 use super::loss::deleted_at_once;
 use super::settings::{Limit, check_keeps_records};
 use super::show;
@@ -22,7 +23,7 @@ const NAMED_TOPICS_MAX: usize = 10;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 A default applies to each existing and future topic that has no setting of its own. Mirrored topics inherit no
-retention. Without flags, the command shows the current defaults.
+retention, and compacted ones no tiering. Without flags, the command shows the current defaults.
 
 Asks for confirmation if a new limit would delete records immediately; use --yes in scripts.
 
@@ -39,6 +40,13 @@ pub struct DefaultsArgs {
     /// Retention size per partition, such as 10GiB; or `none`
     #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     max_bytes: Option<Limit<Size>>,
+
+    #[command(flatten)]
+    local_limits: LocalLimitFlags,
+
+    /// Stop uploading and evicting records; those in tiered storage stay there
+    #[arg(long, conflicts_with_all = ["local_max_age", "local_max_bytes"])]
+    no_tiering: bool,
 
     /// Maximum size of a batch after compression, such as 2MiB; or `none`
     #[arg(long, value_name = "SIZE")]
@@ -62,7 +70,8 @@ impl DefaultsArgs {
         let change = |(key, limit): (ConfigKey, Option<Option<u64>>)| {
             Some(ConfigChange { name: key.definition().name.to_owned(), value: limit?.map(|limit| limit.to_string()) })
         };
-        limits.into_iter().filter_map(change).collect()
+        let no_tiering = change((ConfigKey::RemoteStorage, self.no_tiering.then_some(None)));
+        limits.into_iter().filter_map(change).chain(self.local_limits.configs()).chain(no_tiering).collect()
     }
 
     /// What the new defaults change for one topic.
@@ -140,6 +149,7 @@ fn as_json(defaults: &GetTopicDefaultsResponse) -> serde_json::Value {
     json!({
         "retention": show::retention_json(defaults.retention.unwrap_or_default()),
         "max_message_bytes": message_bytes_max(defaults),
+        "configs": defaults.configs,
     })
 }
 
@@ -149,5 +159,6 @@ fn as_text(defaults: &GetTopicDefaultsResponse) -> String {
         Some(bytes) => format!("at most {} after compression", Size(bytes)),
         None => "the limits of the nodes apply".to_owned(),
     };
-    format!("retention: {retention}\nmessage size: {message_size}\n")
+    let tiering = tiering_text(&defaults.configs).map(|text| format!("tiering: {text}\n")).unwrap_or_default();
+    format!("retention: {retention}\n{tiering}message size: {message_size}\n")
 }

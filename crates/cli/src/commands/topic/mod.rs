@@ -3,6 +3,7 @@
 pub mod defaults;
 pub mod delete;
 pub mod delete_key;
+mod local_limits;
 mod lookup;
 mod loss;
 pub mod settings;

@@ -1,6 +1,7 @@
 //! `seedlog topic create`, `set` and `fence`: create a topic and change its settings. A change that cannot be undone
 //! needs a confirmation. If it may delete existing records, `set` shows the estimate of `loss.rs`.
 
+use super::local_limits::LocalLimitFlags;
 use super::lookup::{ExistingTopic, TopicArgs, describe};
 use super::loss::deleted_by_change;
 use super::show;
@@ -59,12 +60,13 @@ Examples:
   seedlog topic set orders --max-age none          keeps the size limit
   seedlog topic set orders --max-age default       returns to the cluster's default
   seedlog topic set orders --none                  keeps all records
+  seedlog topic set orders --local-max-age 1d      keeps older records only in tiered storage
   seedlog topic set orders --partitions 6
   seedlog topic set users --cleanup-policy compact
   seedlog topic set orders --config max.message.bytes=2000000
   seedlog topic set orders --writable              fails over to a mirrored topic")]
 #[command(group = ArgGroup::new("setting").required(true).multiple(true)
-    .args(["partitions", "max_age", "max_bytes", "cleanup_policy", "config", "none", "writable"]))]
+    .args(["partitions", "max_age", "max_bytes", "local_max_age", "local_max_bytes", "cleanup_policy", "config", "none", "writable"]))]
 pub struct SetArgs {
     #[command(flatten)]
     settings: SettingFlags,
@@ -127,6 +129,9 @@ struct SettingFlags {
     #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     max_bytes: Option<Limit<Size>>,
 
+    #[command(flatten)]
+    local_limits: LocalLimitFlags,
+
     /// `compact` keeps the last record of each key, and `delete` applies the limits
     #[arg(long, value_name = "POLICY", value_parser = ["delete", "compact", "compact,delete"])]
     cleanup_policy: Option<String>,
@@ -180,12 +185,16 @@ impl SettingFlags {
         Ok(())
     }
 
+    fn configs(&self) -> Vec<ConfigChange> {
+        [self.local_limits.configs(), self.config.clone()].concat()
+    }
+
     fn change(&self) -> Result<TopicChange, Failure> {
         check_keeps_records(self.max_age, self.max_bytes)?;
         let mut change = TopicChange {
             partitions: self.partitions,
             cleanup_policy: self.cleanup_policy.clone(),
-            configs: self.config.clone(),
+            configs: self.configs(),
             ..TopicChange::default()
         };
 
@@ -221,6 +230,14 @@ pub(super) enum Limit<T> {
 }
 
 impl<T> Limit<T> {
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Limit<U> {
+        match self {
+            Limit::Of(value) => Limit::Of(convert(value)),
+            Limit::Unlimited => Limit::Unlimited,
+            Limit::Default => Limit::Default,
+        }
+    }
+
     pub fn value(self) -> Option<T> {
         if let Limit::Of(value) = self { Some(value) } else { None }
     }
@@ -255,7 +272,7 @@ pub async fn create(args: CreateArgs, format: Output) -> Exit {
 
     warn_of_lower_limits(&client, &args.settings.config).await;
     let mut text = format!("created the topic {name:?} with {}\n", outline(&topic));
-    text.extend(args.settings.config.iter().map(config_line));
+    text.extend(args.settings.configs().iter().map(config_line));
     output::change(format, &show::as_json(&topic), &text)
 }
 
@@ -289,7 +306,7 @@ pub async fn set(mut args: SetArgs, format: Output) -> Exit {
 
     warn_of_lower_limits(&client, &args.settings.config).await;
 
-    let SettingFlags { max_age, max_bytes, cleanup_policy, config, .. } = &args.settings;
+    let SettingFlags { max_age, max_bytes, cleanup_policy, .. } = &args.settings;
     let has_retention = args.none || max_age.is_some() || max_bytes.is_some() || cleanup_policy.is_some();
     let mut text = String::new();
     if change.partitions.is_some() {
@@ -301,7 +318,7 @@ pub async fn set(mut args: SetArgs, format: Output) -> Exit {
     if args.writable {
         text += &format!("writable: {}\n", show::writable_text(&topic));
     }
-    text.extend(config.iter().map(config_line));
+    text.extend(args.settings.configs().iter().map(config_line));
     output::change(format, &show::as_json(&topic), &text)
 }
 

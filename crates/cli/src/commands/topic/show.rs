@@ -1,5 +1,6 @@
 //! `seedlog topic list` and `seedlog topic describe`, and how all commands print a topic.
 
+use super::local_limits::tiering_text;
 use super::lookup::{ExistingTopic, TopicArgs};
 use crate::args::moment::{self, Age};
 use crate::args::numbered_partitions;
@@ -98,6 +99,11 @@ fn settings_text(topic: &Topic, described: &DescribeTopicResponse) -> String {
     if topic.is_compacted() {
         rows.insert(2, ("compaction", compaction_text(topic)));
     }
+    let evicted_bytes: u64 = topic.partitions.iter().map(|it| it.evicted_bytes).sum();
+    let tiering = tiering_text(&described.configs).or((evicted_bytes > 0).then(|| "disabled".to_owned()));
+    if let Some(tiering) = tiering {
+        rows.insert(2, ("tiering", format!("{tiering}; about {} are evicted", DecimalBytes(evicted_bytes))));
+    }
     if let Some(factor) = described.declared_replication_factor {
         rows.push(("replicas", format!("all voters; Kafka clients see the declared factor of {factor}")));
     }
@@ -185,7 +191,7 @@ pub fn record_count(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.next_offset.saturating_sub(partition.first_offset)).sum()
 }
 
-/// The size of the records of all partitions on one node.
+/// The size of the records of all partitions, including the evicted ones.
 pub fn total_bytes(topic: &Topic) -> u64 {
     topic.partitions.iter().map(|partition| partition.bytes).sum()
 }
@@ -246,6 +252,8 @@ pub fn as_json(topic: &Topic) -> Value {
             "stable_end": partition.stable_end(),
             "bytes": partition.bytes,
             "relocated_bytes": partition.relocated_bytes,
+            "evicted_end": partition.evicted_end,
+            "evicted_bytes": partition.evicted_bytes,
             "clean_end": partition.clean_end,
             "dirty_bytes": partition.dirty_bytes,
             "tombstones_end": partition.tombstones_end,

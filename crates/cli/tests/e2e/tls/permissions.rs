@@ -86,6 +86,8 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/EraseDeleted", b"", &[]),
     (ADMIN, "log.v1.AdminService/GetErasure", b"", &[]),
     (ADMIN, "log.v1.AdminService/SetErasureDelay", b"", &[]),
+    (ADMIN, "log.v1.AdminService/VerifyTier", b"", &[]),
+    (ADMIN, "log.v1.AdminService/ClaimTier", b"", &[]),
     (ADMIN, "log.v1.AdminService/SetUser", b"", &[]),
     (ADMIN, "log.v1.AdminService/ListUsers", b"", &[("GET /v1/users", "")]),
     (ADMIN, "log.v1.AdminService/DeleteUser", b"", &[]),

@@ -80,9 +80,10 @@ pub(super) fn check(
         );
         warn(&text, &|_, settings| settings.number(MAX_MESSAGE_BYTES) > Some(max as i64));
     }
-    warn("seedlog has no tiered storage, so it needs disk space for the remote segments too", &|_, settings| {
-        settings.value("remote.storage.enable") == Some("true")
-    });
+    warn(
+        "the remote segments are copied, too: give the disks room for them, or enable tiering with `seedlog topic defaults`",
+        &|_, settings| settings.value("remote.storage.enable") == Some("true"),
+    );
     warn("an unclean leader election in Kafka can rewrite copied offsets, which stops the copy", &|_, settings| {
         settings.value("unclean.leader.election.enable") == Some("true")
     });

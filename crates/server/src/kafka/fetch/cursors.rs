@@ -148,10 +148,16 @@ impl FetchCursors {
     }
 
     /// Whether waiting could add to the response. After an error, a size limit or a redirect, it is sent at once.
-    pub fn are_all_at_end(&self) -> bool {
-        self.parts
-            .iter()
-            .all(|part| part.as_ref().is_ok_and(|cursor| !cursor.has_unread_records() && cursor.redirect.is_none()))
+    /// Only an empty response waits for the bucket, also after a failure: some clients would repeat it without a pause.
+    pub fn can_wait(&self, is_response_empty: bool) -> bool {
+        let is_idle = |it: &FetchCursor| !it.has_unread_records() || (is_response_empty && it.is_at_evicted_record());
+        self.parts.iter().all(|part| match part {
+            Ok(cursor) => is_idle(cursor) && cursor.redirect.is_none(),
+            Err(KafkaError { cause, .. }) => {
+                is_response_empty
+                    && matches!(cause, ApiError::TierUnavailable { .. } | ApiError::EvictedRecordLost { .. })
+            }
+        })
     }
 }
 
@@ -181,6 +187,10 @@ impl FetchCursor {
 
     pub fn has_unread_records(&self) -> bool {
         self.next < self.end()
+    }
+
+    pub fn is_at_evicted_record(&self) -> bool {
+        self.partition.is_evicted(self.next)
     }
 
     /// An offset that an open transaction holds back is valid: the fetch waits there.

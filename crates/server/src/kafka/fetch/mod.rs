@@ -93,12 +93,20 @@ pub async fn fetch(
         route.get_or_insert_with(|| {
             redirect(handler, client.software, &request.rack_id, &mut cursors, &mut fetches.redirects)
         });
-        read_partitions(handler, &view, &mut cursors, &mut size, &mut fetches.first_unserved).await;
-        if size.has_enough() || !cursors.are_all_at_end() {
+        let evicted = read_partitions(handler, &view, &mut cursors, &mut size, &mut fetches.first_unserved).await;
+        // The loads continue while the response is on its way.
+        let loaded = view.start_loads(&evicted);
+        if size.has_enough() || !cursors.can_wait(size.is_empty()) {
             break;
         }
 
-        let has_changed = wait_for_change(handler, view.changed(), deadline, &mut interruption).await;
+        let change = async {
+            select! {
+                () = view.changed() => {}
+                () = loaded => {}
+            }
+        };
+        let has_changed = wait_for_change(handler, change, deadline, &mut interruption).await;
         if !has_changed {
             break;
         }

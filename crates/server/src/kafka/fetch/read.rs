@@ -6,6 +6,7 @@ use crate::kafka::handler::Handler;
 use crate::limits::READ_RECORDS_MAX;
 use crate::read::{ReadLimits, record_count_from};
 use crate::service::TargetPartition;
+use seedlog_api::ApiError;
 use seedlog_auth::Permission;
 use seedlog_broker::{PartitionSlice, ReadView, SliceOutcome};
 use seedlog_kafka::ErrorCode;
@@ -43,7 +44,7 @@ impl ResponseSize {
         self.bytes >= self.min
     }
 
-    fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.bytes == 0
     }
 
@@ -61,14 +62,15 @@ impl ResponseSize {
 }
 
 /// Adds the unread records of `view` to the response, as far as its limits allow. The read begins at the partition
-/// `first_unserved`, which then becomes the first one that got nothing.
+/// `first_unserved`, which then becomes the first one that got nothing. Returns where the next read would begin in the
+/// partitions with evicted records.
 pub(super) async fn read_partitions(
     handler: &mut Handler,
     view: &ReadView,
     cursors: &mut FetchCursors,
     size: &mut ResponseSize,
     first_unserved: &mut Option<PartitionId>,
-) {
+) -> Vec<(PartitionId, u64)> {
     let FetchCursors { topics, parts, isolation } = cursors;
     let mut unread: Vec<&mut CursorOrError> = parts.iter_mut().filter(|part| needs_read(part)).collect();
     check_permissions(handler, topics, &mut unread).await;
@@ -84,13 +86,17 @@ pub(super) async fn read_partitions(
         }
     }
 
-    for cursor in unread.into_iter().flatten().filter(|cursor| cursor.batches.0.is_empty()) {
+    for cursor in unread.iter_mut().flat_map(|part| part.as_mut()).filter(|cursor| cursor.batches.0.is_empty()) {
         if cursor.next > cursor.requested_offset {
             add_gap_marker(cursor, size);
         } else if first_unserved.is_none() {
             *first_unserved = Some(cursor.partition.id);
         }
     }
+
+    unread.retain(|part| part.as_ref().is_ok_and(FetchCursor::is_at_evicted_record));
+    sort_fairly(&mut unread, *first_unserved);
+    unread.into_iter().flatten().map(|cursor| (cursor.partition.id, cursor.next)).collect()
 }
 
 fn needs_read(part: &CursorOrError) -> bool {
@@ -220,6 +226,7 @@ impl FetchRead<'_> {
     async fn read_alone(&mut self, cursor: &mut FetchCursor) -> Result<BatchPage, KafkaError> {
         let OpenedTopic { name, handle } = &self.topics[cursor.topic];
         let partition = handle.partition(cursor.number).expect("the cursor was opened with this handle");
+        let partition = partition.without_waiting_for_bucket();
         let target = TargetPartition { partition, topic_id: handle.id(), number: cursor.number };
         let reader = self.handler.reader_of(Permission::READ, name, target).with_isolation(self.isolation);
 
@@ -228,7 +235,7 @@ impl FetchRead<'_> {
         let read = self.handler.batches(&reader, cursor.next, limits, memory_of).await.map_err(|error| {
             // Clients retry a storage error forever, and do not tell their application.
             let is_beyond_repair = self.handler.service.monitor().live_repairs().abandoned > 0;
-            if is_beyond_repair {
+            if is_beyond_repair && matches!(error.cause, ApiError::Internal { .. }) {
                 error.replace_code(ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::CORRUPT_MESSAGE)
             } else {
                 error

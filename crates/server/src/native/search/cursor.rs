@@ -88,7 +88,7 @@ impl SearchCursor {
         let start = first_offset.max(state.first_offset).min(end);
         let deleted_offsets = if has_end { start.saturating_sub(first_offset) } else { 0 };
 
-        let offsets_per_byte = (state.next_offset - state.first_offset) as f64 / state.kept_bytes.max(1) as f64;
+        let offsets_per_byte = (state.next_offset - state.first_offset) as f64 / state.total_bytes().max(1) as f64;
         let start_ms = match step.filter.direction {
             Direction::Forward => i64::MIN,
             Direction::Backward => reader.timestamp_ms_max()?,

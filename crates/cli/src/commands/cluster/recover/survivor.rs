@@ -4,6 +4,7 @@
 use crate::args::moment;
 use crate::commands::node::verify::missing_records_text;
 use crate::failure::Failure;
+use crate::node::report::{evicted_records, evicted_text};
 use crate::node::report::{topics_json, topics_table};
 use seedlog_agent::StoppedNode;
 use seedlog_log::{DataDir, Identity, LogEnd, verify_data_dir};
@@ -127,6 +128,6 @@ impl fmt::Display for SurvivingNode {
         if let Some(lacking) = missing_records_text(end) {
             writeln!(f, "LOST: {lacking}")?;
         }
-        write!(f, "{}", self.loss_text())
+        write!(f, "{}{}", evicted_text(evicted_records(topics)), self.loss_text())
     }
 }
