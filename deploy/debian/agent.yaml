@@ -25,3 +25,6 @@ bootstrap: true
 # gossip-key-file: /etc/seedlog/gossip.key
 # acl-model-file: /etc/seedlog/model.conf
 # acl-policy-file: /etc/seedlog/policy.csv
+
+# The bucket for tiered storage, the same on all nodes. Put its credentials into /etc/seedlog/agent.env.
+# tier: s3://my-archive/tier

@@ -208,3 +208,24 @@ groups:
         annotations:
           summary: A backup of the cluster {{ $labels.job }} has missed records within the last day
           runbook_url: docs/guides/runbook.md#seedlogbackupgap
+      - alert: SeedlogTierUnavailable
+        expr: seedlog_tier_unavailable == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the bucket of tiered storage, or cannot read an object"
+          runbook_url: docs/guides/runbook.md#seedlogtierunavailable
+      - alert: SeedlogTierEvictionBlocked
+        expr: max by (job) (seedlog_tier_eviction_blocked) == 1
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster {{ $labels.job }} cannot upload or evict records, so its disks fill up
+          runbook_url: docs/guides/runbook.md#seedlogtierevictionblocked
+      - alert: SeedlogTierDeletionBlocked
+        expr: max by (job) (seedlog_tier_deletion_blocked) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster {{ $labels.job }} cannot delete trimmed objects from its bucket
+          runbook_url: docs/guides/runbook.md#seedlogtierdeletionblocked

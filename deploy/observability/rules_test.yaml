@@ -375,3 +375,25 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="SeedlogBackupGap"}' }
       - { expr: *firing, eval_time: 25h }
+
+  - name: a bucket fails briefly, and later for good
+    interval: 1m
+    input_series:
+      - { series: 'seedlog_tier_unavailable{job="seedlog", instance="a"}', values: 0x9 1x2 0x26 1x80 }
+      # The leader changes meanwhile.
+      - { series: 'seedlog_tier_eviction_blocked{job="seedlog", instance="a"}', values: 0x9 1x2 0x26 1x9 0x70 }
+      - { series: 'seedlog_tier_eviction_blocked{job="seedlog", instance="b"}', values: 0x49 1x70 }
+      - { series: 'seedlog_tier_deletion_blocked{job="seedlog", instance="b"}', values: 0x49 1x70 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 12m }
+      - expr: *firing
+        eval_time: 56m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogTierUnavailable", instance="a"}' }
+          - { value: 1, labels: '{alertname="SeedlogTierEvictionBlocked"}' }
+      - expr: *firing
+        eval_time: 115m
+        exp_samples:
+          - { value: 1, labels: '{alertname="SeedlogTierUnavailable", instance="a"}' }
+          - { value: 1, labels: '{alertname="SeedlogTierEvictionBlocked"}' }
+          - { value: 1, labels: '{alertname="SeedlogTierDeletionBlocked"}' }

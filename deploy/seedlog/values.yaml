@@ -76,6 +76,15 @@ acl:
     [matchers]
     m = r.sub == p.sub && keyMatch(r.obj, p.obj) && r.act == p.act
 
+# The bucket for tiered storage. See docs/guides/tiering.md.
+tier:
+  # A bucket and a prefix, such as s3://my-archive/tier. Without it, no topic can be tiered.
+  url: ""
+  # A Secret whose keys become environment variables of the nodes, such as AWS_ACCESS_KEY_ID.
+  existingSecret: ""
+  # For a bucket with TLS: a ConfigMap with ca.crt, the CAs to trust. The image has none.
+  caConfigMap: ""
+
 # A CronJob that takes incremental backups. See docs/guides/kubernetes.md#backups.
 backup:
   # A bucket such as s3://my-bucket/seedlog/{month}, or a directory of `existingClaim` such as /backup/{month}. Without a

@@ -56,6 +56,18 @@ def test_backup_pods_may_connect_but_are_not_taken_for_nodes():
     assert rule in rendered.spec("NetworkPolicy")["ingress"]
 
 
+def test_nodes_get_the_bucket_with_its_credentials_and_cas():
+    rendered = render("seedlog", "tiered storage")
+    container = rendered.container("seedlog")
+    [mount] = [mount for mount in container["volumeMounts"] if mount["name"] == "bucket-ca"]
+
+    assert "--tier=s3://bucket/tier" in container["args"]
+    assert container["envFrom"] == [{"secretRef": {"name": "aws"}}]
+    assert environment(rendered)["SSL_CERT_FILE"] == f"{mount['mountPath']}/ca.crt"
+    volumes = rendered.spec("StatefulSet")["template"]["spec"]["volumes"]
+    assert volumes == [{"name": "bucket-ca", "configMap": {"name": "cas"}}]
+
+
 def test_rack_is_the_zone_of_the_pod():
     source = {"fieldRef": {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}}
 

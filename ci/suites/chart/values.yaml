@@ -53,7 +53,8 @@ seedlog:
       fullnameOverride: a-name-that-is-so-long-that-kubernetes-refuses-it-for-a-cron-job
       backup: { target: "s3://bucket/{month}", existingSecret: aws, caConfigMap: cas, schedule: "@daily", alertAfter: 26h }
     backups to a bucket without TLS: { insecure: true, backup: { target: "s3://bucket/a", existingSecret: aws } }
-    the values of version 0.2: { insecure: true, racks: null }
+    tiered storage: { insecure: true, tier: { url: "s3://bucket/tier", existingSecret: aws, caConfigMap: cas } }
+    the values of version 0.2: { insecure: true, racks: null, tier: null }
     racks: { insecure: true, racks: [eu-1a, "2", "no"] }
     placement:
       insecure: true

@@ -2,6 +2,8 @@
 {{- $podDomain := include "seedlog.podDomain" . }}
 {{- $certificate := include "seedlog.certificate" . }}
 {{- $externalPort := include "seedlog.externalPort" . }}
+{{- /* `helm upgrade --reuse-values` from 0.2.0 has no such value. */}}
+{{- $tier := .Values.tier | default dict }}
 {{- /* These nodes begin the cluster together. Further pods do not change the list: they join the cluster, and so does
        each pod that has lost its volume. */}}
 {{- $founders := list }}
@@ -95,6 +97,9 @@ spec:
             {{- with $externalPort }}
             - --external-port={{ . }}
             {{- end }}
+            {{- with $tier.url }}
+            - {{ printf "--tier=%s" . | quote }}
+            {{- end }}
             {{- if .Values.racks }}
             - --config-file=/etc/seedlog-racks/$(SEEDLOG_NODE_NAME).yaml
             {{- end }}
@@ -112,6 +117,11 @@ spec:
               protocol: UDP
             - name: http
               containerPort: 8080
+          {{- with $tier.existingSecret }}
+          envFrom:
+            - secretRef:
+                name: {{ . }}
+          {{- end }}
           env:
             - name: SEEDLOG_NODE_NAME
               valueFrom:
@@ -165,6 +175,10 @@ spec:
             - name: SEEDLOG_INSECURE
               value: "true"
             {{- end }}
+            {{- if $tier.caConfigMap }}
+            - name: SSL_CERT_FILE
+              value: /etc/bucket/ca.crt
+            {{- end }}
             {{- range $name, $value := .Values.config }}
             - name: SEEDLOG_{{ $name | upper | replace "-" "_" }}
               value: {{ $value | quote }}
@@ -209,8 +223,18 @@ spec:
               mountPath: /etc/seedlog-racks
               readOnly: true
             {{- end }}
-      {{- if or .Values.racks .Values.gossip.existingSecret }}
+            {{- if $tier.caConfigMap }}
+            - name: bucket-ca
+              mountPath: /etc/bucket
+              readOnly: true
+            {{- end }}
+      {{- if or .Values.racks .Values.gossip.existingSecret $tier.caConfigMap }}
       volumes:
+      {{- end }}
+      {{- with $tier.caConfigMap }}
+        - name: bucket-ca
+          configMap:
+            name: {{ . }}
       {{- end }}
       {{- if .Values.racks }}
         - name: racks
