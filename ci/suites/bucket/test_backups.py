@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from bucket.proxy import Fault, Refusal, proxy_of
 from fixtures import SeedlogCluster
 from fixtures.bucket import s3_server
+from fixtures.bucket_proxy import Fault, Refusal, proxy_of
 
 
 @pytest.fixture(scope="module")

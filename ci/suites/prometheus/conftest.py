@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import subprocess
 
@@ -9,6 +10,8 @@ import pytest
 
 from fixtures import SeedlogCluster, need, run, running
 from fixtures.background import repeating
+from fixtures.bucket import s3_server
+from fixtures.bucket_proxy import Refusal, Request, proxy_of
 from fixtures.faults import enable_faults
 from prometheus.server import monitoring
 
@@ -25,12 +28,30 @@ def machine():
 
 
 @pytest.fixture(scope="module")
-def cluster():
+def refused_requests():
+    """Patterns for the method and the path of the requests that the bucket refuses."""
+    return []
+
+
+@pytest.fixture(scope="module")
+def bucket(tmp_path_factory, refused_requests):
+    def choose_fault(request: Request) -> Refusal | None:
+        is_refused = any(re.match(pattern, f"{request.method} {request.path}") for pattern in refused_requests)
+        return Refusal(403, "AccessDenied") if is_refused else None
+
+    with s3_server(tmp_path_factory.mktemp("s3"), "archive") as server, proxy_of(server, choose_fault) as proxy:
+        yield proxy
+
+
+@pytest.fixture(scope="module")
+def cluster(bucket):
     """Each node has its own small disk, and its own copy of the certificates."""
     # A test approaches the limit of partitions, which grows with the memory. Their checkpoints must fit on the disks.
-    cluster = SeedlogCluster(3, ["--segment-bytes-max=64KiB", "--reserve-bytes=64MiB", "--memory=512MiB"], policy="")
+    flags = ["--segment-bytes-max=64KiB", "--reserve-bytes=64MiB", "--memory=512MiB"]
+    cluster = SeedlogCluster(3, [*flags, "--tier=s3://archive/tier", "--tier-delete-delay=8s"], policy="")
     with contextlib.ExitStack() as mounts:
         for node in cluster.nodes:
+            node.environment |= bucket.environment()
             run("mount", "-t", "tmpfs", "-o", "size=160M", "tmpfs", node.directory)
             mounts.callback(run, "umount", "--lazy", node.directory)
 

@@ -11,9 +11,10 @@ from fixtures import Node, running, until
 from fixtures.background import repeating
 from fixtures.faults import injected
 from fixtures.seedlog_cluster import reports_ready
+from fixtures.tiering import EVICT_ALL
 
 
-def test_each_alert_fires_on_its_cause(cluster, prometheus):
+def test_each_alert_fires_on_its_cause(cluster, prometheus, refused_requests):
     leader = cluster.wait_until_ready()
     second, third = [node for node in cluster.nodes if node is not leader]
 
@@ -25,6 +26,7 @@ def test_each_alert_fires_on_its_cause(cluster, prometheus):
     cluster.seedlog("backup", "create", cluster.directory / "backup", "--alert-after=5s")
     prometheus.wait_for_alert("SeedlogBackupTooOld", "seedlog")
     miss_records(cluster, prometheus)
+    lose_bucket(cluster, prometheus, refused_requests, second)
     fill_partitions(cluster, prometheus)
     overload_compaction(cluster, prometheus)
     leave_transaction_open(cluster, prometheus)
@@ -58,6 +60,21 @@ def miss_records(cluster, prometheus) -> None:
 
     until("a backup misses records", is_reported)
     prometheus.wait_for_alert("SeedlogBackupGap", "seedlog")
+
+
+def lose_bucket(cluster, prometheus, refused_requests: list[str], follower: Node) -> None:
+    cluster.seedlog("topic", "create", "tiered", *EVICT_ALL)
+    refused_requests.append("PUT .*/marks/")
+    prometheus.wait_for_alert("SeedlogTierDeletionBlocked", "seedlog")
+
+    refused_requests.append("PUT ")
+    cluster.seedlog("produce", "-t", "tiered", input=b"waits for its upload\n")
+    prometheus.wait_for_alert("SeedlogTierEvictionBlocked", "seedlog")
+
+    refused_requests.append("GET ")
+    prometheus.wait_for_alert("SeedlogTierUnavailable", follower)
+    refused_requests.clear()
+    cluster.seedlog("topic", "delete", "tiered", "--yes")
 
 
 def fill_partitions(cluster, prometheus) -> None:
