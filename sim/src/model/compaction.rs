@@ -196,7 +196,8 @@ impl Partition {
             let offset = record.offset;
             self.check_record(record)
                 .map_err(|wrong| self.mismatch("one truth", offset, &format!("changes in a relocation: {wrong}")))?;
-            if let Some(Removal { index, .. }) = self.records[&offset].removal {
+            // A relocation that an eviction has overtaken still has the aborted records, but nobody reads them there.
+            if let Some(Removal { index, .. }) = self.records[&offset].removal.filter(|_| !self.is_evicted(offset)) {
                 return Err(self.mismatch("table", offset, &format!("comes back after entry {index} has removed it")));
             }
         }
