@@ -5,8 +5,8 @@ use crate::fixtures::node::{must, run, text};
 /// The commands below `path`, as the help lists them.
 fn commands(path: &[&str]) -> Vec<String> {
     let help = text(&must(&[path, &["--help"]].concat(), b""));
-    // The top-level help has no room for a heading, so its list follows the usage line.
-    let before_list = if path.is_empty() { "<COMMAND>\n" } else { "Commands:\n" };
+    // The top-level help has no room for a heading, so its list follows the description.
+    let before_list = if path.is_empty() { "commit log\n" } else { "Commands:\n" };
     let listed = help.split(before_list).nth(1).unwrap_or_default().lines().take_while(|line| line.starts_with("  "));
     // A long description continues in a line with more spaces.
     let first = listed.filter(|line| !line.starts_with("   "));
