@@ -104,7 +104,9 @@ def test_a_migration_copies_more_than_the_disks_hold_and_a_deletion_empties_the_
 
         cluster.seedlog("topic", "defaults", "--local-max-bytes=16MiB", "--yes")
         cluster.seedlog("mirror", f"--from=kafka://{kafka.brokers}", "--once")
-        cluster.seedlog("mirror", f"--from=kafka://{kafka.brokers}", "--cut-over", "--yes")
+        # A cutover writes a file to the working directory.
+        with contextlib.chdir(cluster.directory):
+            cluster.seedlog("mirror", f"--from=kafka://{kafka.brokers}", "--cut-over", "--yes")
         cluster.seedlog("tier", "verify")
         assert_same_records(read_with_librdkafka(cluster, "history"), writer.committed)
 

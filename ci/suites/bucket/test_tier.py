@@ -187,7 +187,7 @@ def test_a_cutover_releases_nothing_if_the_source_of_a_tiered_copy_has_become_co
         for topic in "other", "users":
             source.seedlog("topic", "create", topic)
             source.seedlog("produce", "-t", topic, input=lines(3000))
-        mirror = ["mirror", f"--from={source.brokers}", "--topic=other,users"]
+        mirror = ["mirror", f"--from={source.brokers}", "--topic=other,users", "--log-format=text"]
         copy.seedlog(*mirror, "--once")
         until("records are evicted", lambda: copy.partitions("users")[0]["evicted_end"])
 
