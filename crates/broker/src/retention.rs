@@ -134,7 +134,8 @@ impl TrimPointFinder {
             let aged_index = if retention.age_ms_max == 0 { 0 } else { state.ages.aged_index(retention.age_ms_max) };
             let partitions = topic.partitions.iter().filter_map(|id| state.topics.partition(*id));
             for partition in partitions.filter(|partition| partition.local_records() > 0) {
-                let (id, local_start) = (partition.id, partition.local_start());
+                let id = partition.id;
+                let local_start = partition.local_start();
                 let location = state.topics.location(id);
                 let partition_retention =
                     PartitionRetention { partition, location, bytes_max: retention.bytes_max, aged_index };

@@ -10,6 +10,7 @@ use seedlog_api::v1::{
     SurveyServersRequest, SurveyServersResponse, TransferLeaderRequest, VerifyTierRequest, VerifyTierResponse,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
+use tonic::Status;
 
 impl Client {
     /// Has the node ask each member for its response to [`Client::members`].
@@ -25,18 +26,10 @@ impl Client {
     ///
     /// # Errors
     /// If the node cannot be reached or ends the call.
-    pub async fn scrub(&self, mut progress: impl FnMut(&ScrubResponse)) -> Result<ScrubResponse, Error> {
+    pub async fn scrub(&self, progress: impl FnMut(&ScrubResponse)) -> Result<ScrubResponse, Error> {
         let request = self.request(wire(ScrubRequest::default())?)?;
-        let responses = self.admin.clone().scrub(request).await.map_err(|status| self.error(status))?.into_inner();
-        let mut responses = std::pin::pin!(wire_stream(responses));
-        while let Some(response) = responses.next().await {
-            let response = response.map_err(|status| self.error(status))?;
-            if response.done {
-                return Ok(response);
-            }
-            progress(&response);
-        }
-        Err(Error::StreamEnded)
+        let responses = self.admin.clone().scrub(request).await.map_err(|status| self.error(status))?;
+        self.final_response(responses.into_inner(), |response| response.done, progress).await
     }
 
     /// Has the node check that its bucket has all evicted records. With `read`, it also checks their checksums.
@@ -47,14 +40,24 @@ impl Client {
     pub async fn verify_tier(
         &self,
         read: bool,
-        mut progress: impl FnMut(&VerifyTierResponse),
+        progress: impl FnMut(&VerifyTierResponse),
     ) -> Result<VerifyTierResponse, Error> {
         let request = self.request(wire(VerifyTierRequest { read })?)?;
         let responses = self.admin.clone().verify_tier(request).await.map_err(|status| self.error(status))?;
-        let mut responses = std::pin::pin!(wire_stream(responses.into_inner()));
+        self.final_response(responses.into_inner(), |response| response.done, progress).await
+    }
+
+    /// Passes the responses before the final one to `progress`.
+    async fn final_response<M: prost::Message + Default>(
+        &self,
+        responses: impl Stream<Item = Result<M, Status>>,
+        is_final: fn(&M) -> bool,
+        mut progress: impl FnMut(&M),
+    ) -> Result<M, Error> {
+        let mut responses = std::pin::pin!(wire_stream(responses));
         while let Some(response) = responses.next().await {
             let response = response.map_err(|status| self.error(status))?;
-            if response.done {
+            if is_final(&response) {
                 return Ok(response);
             }
             progress(&response);

@@ -202,7 +202,8 @@ impl Reader {
 
         let mut live_bytes = topics.extent_count() as u64 * EXTENT_OVERHEAD_BYTES;
         for (partition, end) in with_records.zip(ends_after_oldest) {
-            let (id, local_start) = (partition.id, partition.local_start());
+            let id = partition.id;
+            let local_start = partition.local_start();
             let trimmed_bytes = match trimmed.0.get(&id) {
                 Some(known) => known.bytes_before,
                 None => self.bytes_before_offset(&topics.location(id), local_start, Precision::Estimated)?,

@@ -35,7 +35,7 @@ const fn shrinking(name: &'static str, what: &'static str) -> Point {
 }
 
 /// All points.
-pub const POINTS: [Point; 36] = [
+pub const POINTS: [Point; 37] = [
     point("small_batch", 600, "the writer leaves for the next batch what this one had room for"),
     point("early_seal", 600, "the writer seals its last batch although the log is busy"),
     point("tiny_segments", 600, "a node begins a new segment after a KiB, from its start on"),
@@ -44,6 +44,7 @@ pub const POINTS: [Point; 36] = [
     point("few_records", 600, "a read returns one record, or ends after its first round"),
     point("small_scrub_step", 600, "a step of the scrub reads less than most entries have"),
     point("late_read", 100, "a read waits for 300 ms after it has looked up the place of its records"),
+    point("read_alone", 100, "a fetch reads its partitions one by one, in the state that the node has 300 ms later"),
     point("woken_for_nothing", 600, "a tail looks for the next record, and asks the leader, before it was woken"),
     point("early_relocation", 400, "the leader relocates records although the log has few dead bytes"),
     point("small_relocation", 600, "a relocation entry has only one batch"),

@@ -99,7 +99,8 @@ impl Bucket for S3Bucket {
             let options = GetOptions { range: bytes_max.map(|end| (0..end).into()), ..GetOptions::default() };
             let found = self.reader.get_opts(&self.path(name), options).await.map_err(explain)?;
             let expiry = found.extensions.get().map(|Expiry(rule)| rule.clone());
-            let (length, version) = (found.meta.size, FileVersion(found.meta.e_tag.clone()));
+            let length = found.meta.size;
+            let version = FileVersion(found.meta.e_tag.clone());
             Ok(BucketFile { bytes: found.bytes().await.map_err(explain)?, length, version, expiry })
         })
     }

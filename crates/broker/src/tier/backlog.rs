@@ -34,7 +34,8 @@ mod tests {
 
     #[test]
     fn only_lasting_growth_counts() {
-        let (mut trend, start) = (BacklogTrend::default(), seedlog_runtime::clock::now());
+        let mut trend = BacklogTrend::default();
+        let start = seedlog_runtime::clock::now();
         let samples = [(0, 0), (60, 900), (90, 0), (200, 50), (220, 60), (230, 70), (240, 40), (400, 45)];
         let growing = samples.map(|(seconds, mib): (u64, u64)| {
             trend.note(start + Duration::from_secs(seconds), mib << 20);

@@ -57,7 +57,8 @@ impl Deleter<'_> {
         let is_due = newest.is_none_or(|mark| mark.has_age(&state.ages, self.mark_interval().as_millis() as u64));
         if is_due && self.unstored.is_none() {
             // The trim points are older than the command, so they are at least as old as the mark counts.
-            let (id, points) = (seedlog_runtime::rng("mark id").next_u64(), TrimPoints::of(&state.topics));
+            let id = seedlog_runtime::rng("mark id").next_u64();
+            let points = TrimPoints::of(&state.topics);
             self.task.commit(TierChange::Mark(id)).await?;
             self.has_marked = true;
             self.unstored = Some((id, points));

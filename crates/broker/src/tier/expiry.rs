@@ -142,7 +142,8 @@ impl Expiry<'_> {
                     Ok(EvictionStep::Keep(oldest)) => _ = self.oldest_local.0.insert(partition.id, oldest),
                     Ok(EvictionStep::Evict(objects)) => evictions.push(Eviction { partition: partition.id, objects }),
                     Ok(EvictionStep::Rewind) => {
-                        let (partition, offset) = (partition.id, partition.local_start());
+                        let offset = partition.local_start();
+                        let partition = partition.id;
                         tracing::warn!(partition, offset, "the bucket has lost an object; uploading its records again");
                         self.task.commit(TierChange::Rewind { partition, newest: *newest }).await?;
                     }

@@ -157,7 +157,8 @@ impl Uploader {
     fn take_turns(&mut self) -> Vec<DuePartition> {
         let mut turns: Vec<DuePartition> = self.queue.drain(..self.queue.len().min(ROUND_OBJECTS_MAX.get())).collect();
         turns.sort_by_key(|due| due.objects);
-        let (mut objects_left, count) = (ROUND_OBJECTS_MAX.get(), turns.len());
+        let mut objects_left = ROUND_OBJECTS_MAX.get();
+        let count = turns.len();
         for (nth, due) in turns.iter_mut().enumerate() {
             due.objects = due.objects.min(objects_left / (count - nth));
             objects_left -= due.objects;

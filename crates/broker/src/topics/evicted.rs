@@ -81,7 +81,8 @@ impl ReadView {
 
         let load = |(position, &(id, offset)): (usize, &(PartitionId, u64))| {
             let objects = PartitionObjects::new(folder, &self.topics, self.partition(id)?);
-            let (loader, owner) = (objects.clone(), self.node.owner().clone());
+            let loader = objects.clone();
+            let owner = self.node.owner().clone();
             let loading = async move { loader.load(&owner, offset, ahead_max).await }.boxed();
             Some(ObjectLoad { position, objects, loading })
         };

@@ -20,6 +20,9 @@ use std::time::Duration;
 /// client waits, and would keep the reads of other clients from the disk.
 const READ_TIME_MAX: Duration = Duration::from_millis(500);
 
+/// How long the simulation holds a read back, so that changes overtake it.
+pub(super) const SIMULATED_DELAY: Duration = Duration::from_millis(300);
+
 /// How many objects are loaded ahead for a sequential reader of one partition.
 const READ_AHEAD_OBJECTS: usize = 3;
 
@@ -194,9 +197,9 @@ impl Partition {
                     return Ok(offset);
                 }
             }
-            let (start, end) = (partition.local_start(), partition.next_offset);
+            let offsets = partition.local_start()..partition.next_offset;
             self.node.wait_until_durable(last).await?;
-            self.node.read_log(move |reader| reader.offset_at(location.clone(), start..end, time_ms)).await
+            self.node.read_log(move |reader| reader.offset_at(location.clone(), offsets.clone(), time_ms)).await
         })
         .await
     }
@@ -307,7 +310,7 @@ pub(super) fn may_have_deleted_values(node: &Node, limits: &WriteLimits) -> bool
 /// Sometimes gives a purge the time to overtake a read that has already located its records.
 pub(super) async fn delay_in_simulation() {
     if buggify!("late_read") {
-        clock::sleep(Duration::from_millis(300)).await;
+        clock::sleep(SIMULATED_DELAY).await;
     }
 }
 

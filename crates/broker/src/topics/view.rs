@@ -3,11 +3,11 @@
 //! An idle partition costs one lookup in the view. All others are read together, with one visit to a blocking thread.
 
 use super::Topic;
-use super::read::{delay_in_simulation, location_for, may_have_deleted_values, read_until_deadline};
+use super::read::{SIMULATED_DELAY, delay_in_simulation, location_for, may_have_deleted_values, read_until_deadline};
 use crate::tier::NodeTier;
 use seedlog_log::{self as log, BatchPage, ReadBounds, ReadRequest, Reader};
 use seedlog_raft::{Node, PartitionWatch, ReadError};
-use seedlog_runtime::select;
+use seedlog_runtime::{buggify, clock, select};
 use seedlog_state::entry::EntryId;
 use seedlog_state::settings::TimestampTypes;
 use seedlog_state::topics::{Isolation, PartitionId, PartitionState, Topics};
@@ -78,7 +78,11 @@ impl ReadView {
         isolation: Isolation,
         bytes_max: usize,
     ) -> Result<Vec<SliceOutcome>, ReadError> {
-        if slices.iter().any(|slice| self.must_catch_up_for(slice.partition)) {
+        let is_overtaken = buggify!("read_alone");
+        if is_overtaken {
+            clock::sleep(SIMULATED_DELAY).await;
+        }
+        if is_overtaken || slices.iter().any(|slice| self.must_catch_up_for(slice.partition)) {
             return Ok(slices.iter().map(|_| SliceOutcome::MustReadAlone).collect());
         }
 

@@ -40,7 +40,8 @@ pub fn object(bytes: &[u8]) {
     check_head(&with_crc([&[VERSION][..], &(content.len() as u32).to_le_bytes(), content].concat()));
     check_mark(&with_crc([&[VERSION, MARK_ID][..], content].concat()));
 
-    let (mut frames, mut offset) = (Vec::new(), OBJECT.first_offset);
+    let mut frames = Vec::new();
+    let mut offset = OBJECT.first_offset;
     while !input.is_empty() {
         let placement = Placement { partition: 0, first_offset: offset, count: input.u8().into() };
         let length = input.u8().into();

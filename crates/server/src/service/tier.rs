@@ -10,7 +10,8 @@ impl Service {
     pub(crate) async fn prepare_tier(&self, broker: &Broker) -> Result<(), ApiError> {
         let refuse = |why| ApiError::InvalidConfig { what: format!("remote.storage.enable cannot be true: {why}") };
         self.confirm().await?;
-        let (level, needed) = (self.monitor().level(), FeatureLevel::V0_3);
+        let level = self.monitor().level();
+        let needed = FeatureLevel::V0_3;
         if level < needed {
             let advice = "see `seedlog cluster raise-level`";
             return Err(refuse(format!(

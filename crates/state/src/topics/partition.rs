@@ -150,7 +150,8 @@ impl PartitionState {
     pub(crate) fn evict(&mut self, end: u64) -> u64 {
         let count = end.min(self.stable_end()).saturating_sub(self.local_start());
         if count > 0 {
-            let (end, total_bytes) = (self.local_start() + count, self.total_bytes());
+            let end = self.local_start() + count;
+            let total_bytes = self.total_bytes();
             self.shrink_local_bytes(end);
             self.evicted = Evicted { end, bytes: total_bytes - self.kept_bytes };
         }

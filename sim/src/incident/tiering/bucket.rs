@@ -24,7 +24,8 @@ pub async fn moved(mut context: IncidentContext) -> ScriptResult {
     let mut orders = Archive::create(&context.leader_client()?, "orders").await?;
     orders.write("first", context.rng.random_range(10..40), VALUE_BYTES).await?;
     orders.wait_until_evicted().await?;
-    let (original, replica) = (bucket_of(&context.world), SimBucket::new("sim://replica", context.plan.seed));
+    let original = bucket_of(&context.world);
+    let replica = SimBucket::new("sim://replica", context.plan.seed);
     let replicate = || replica.lock().files.extend(original.lock().files.clone());
     replicate();
 

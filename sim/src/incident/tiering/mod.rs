@@ -117,7 +117,8 @@ impl Archive {
 
     /// The verification does not use the node's cache.
     async fn expect_whole(&self, when: &str) -> ScriptResult {
-        let (unread, unverified) = (self.read().await?, self.client.verify_tier(true, |_| {}).await?.lost);
+        let unread = self.read().await?;
+        let unverified = self.client.verify_tier(true, |_| {}).await?.lost;
         if unread.is_empty() && unverified.is_empty() {
             return Ok(());
         }

@@ -202,7 +202,9 @@ async fn restore(mut target: Target, disk: SimDisk, world: World, seed: u64) -> 
         compaction::copies::check_restored(&world, &reader, &writer.state().topics);
         for place in world.existing_partitions() {
             let Some(partition) = find(&restored.topics, place) else { continue };
-            let (id, first_offset, end) = (partition.id, partition.local_start(), partition.next_offset);
+            let id = partition.id;
+            let first_offset = partition.local_start();
+            let end = partition.next_offset;
             let mut records: Vec<ReplicaRecord> = Vec::new();
             while first_offset + (records.len() as u64) < end {
                 let location = writer.state().topics.location(id);

@@ -8,7 +8,7 @@ use crate::client::kafka::list_offsets::check_listed;
 use seedlog_client::kafka::messages::{EARLIEST, ListOffsetsRequest, OffsetQuery};
 
 const MAX_WAIT_MS: u64 = 3_000;
-/// A healthy node responds within this time after it has applied a record. It allows for the point `late_read`.
+/// A healthy node responds within this time after it has applied a record. It allows for the points that delay reads.
 const WOKEN_WITHIN_MS: u64 = 1_500;
 /// A follower names the leader this long after the consumer has caught up, at the latest.
 const SENT_BACK_WITHIN_MS: u64 = 2_000;
