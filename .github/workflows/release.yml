@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v5
-        with: { python-version: "3.11" }
+        with: { python-version-file: .python-version }
       - uses: mamba-org/setup-micromamba@v2
         with: { init-shell: none }
       - name: Install what builds for Arm
@@ -45,7 +45,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v5
-        with: { python-version: "3.11" }
+        with: { python-version-file: .python-version }
       - uses: PyO3/maturin-action@v1
         with:
           working-directory: deploy/python

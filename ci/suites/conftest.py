@@ -1,7 +1,6 @@
 """Options, fixtures and rules that apply to all suites."""
 
 import contextlib
-import ctypes
 import os
 import signal
 
@@ -12,8 +11,6 @@ pytest.register_assert_rewrite("fixtures")
 from fixtures import STABLE_LEADER, KafkaCluster, SeedlogCluster, need, run  # noqa: E402
 from fixtures.apps.process import Process  # noqa: E402
 from fixtures.topics import unique_name  # noqa: E402
-
-CLONE_NEWNET = 0x40000000
 
 
 def pytest_addoption(parser):
@@ -72,17 +69,10 @@ def start(cluster):
 def private_network():
     """Runs the test, with the threads and processes that it starts, in a new network namespace. Requires root."""
     need("network")
-    # os.unshare and os.setns require Python 3.12.
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def check(result: int) -> None:
-        if result != 0:
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
     with open("/proc/thread-self/ns/net") as original:
-        check(libc.unshare(CLONE_NEWNET))
+        os.unshare(os.CLONE_NEWNET)
         try:
             run("ip", "link", "set", "lo", "up")
             yield
         finally:
-            check(libc.setns(original.fileno(), CLONE_NEWNET))
+            os.setns(original, os.CLONE_NEWNET)

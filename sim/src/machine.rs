@@ -20,7 +20,6 @@ use seedlog_runtime::rng::keyed;
 use seedlog_runtime::{Mutex, sim, watch};
 use seedlog_state::{Command, FeatureLevel};
 use seedlog_trace::{Ratio, Sampling, Tracer};
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -412,9 +411,9 @@ impl Host {
 
                 let stopped = seedlog_runtime::select! {
                     reason = agent.stopped() => reason,
-                    never = self.announce_when_ready(&agent, notify) => match never {},
-                    never = self.report_readiness(&agent) => match never {},
-                    never = self.submit_next_commands(&agent, level) => match never {},
+                    never = self.announce_when_ready(&agent, notify) => never,
+                    never = self.report_readiness(&agent) => never,
+                    never = self.submit_next_commands(&agent, level) => never,
                 };
                 world.event(format!("node {number} stopped: {stopped:?}"));
                 MachineSignal::Stopped(stopped)
@@ -444,7 +443,7 @@ impl Host {
         config
     }
 
-    async fn announce_when_ready(&self, agent: &Agent, notify: impl Fn(MachineSignal)) -> Infallible {
+    async fn announce_when_ready(&self, agent: &Agent, notify: impl Fn(MachineSignal)) -> ! {
         let Host { number, world, .. } = self;
         if agent.node().monitor().ready().await.is_ok() {
             let records = agent.node().monitor().status().kept_records;
@@ -458,7 +457,7 @@ impl Host {
     }
 
     /// The supervisor cannot poll the readiness itself, because the node's own clock applies only on this machine.
-    async fn report_readiness(&self, agent: &Agent) -> Infallible {
+    async fn report_readiness(&self, agent: &Agent) -> ! {
         loop {
             let why_not = agent.node().monitor().why_not_ready();
             self.world.record_readiness(self.number, why_not, self.plan.config.heartbeat_ms);
@@ -467,7 +466,7 @@ impl Host {
     }
 
     /// On a node of the next version, keeps submitting the command that only this version has.
-    async fn submit_next_commands(&self, agent: &Agent, level: FeatureLevel) -> Infallible {
+    async fn submit_next_commands(&self, agent: &Agent, level: FeatureLevel) -> ! {
         while level == FeatureLevel::SUPPORTED && !self.world.is_stopping() {
             madsim::time::sleep(USE_NEXT_EVERY).await;
             match agent.node().submit_command(Command::Next).await {

@@ -13,14 +13,14 @@ runs:
   steps:
     - id: python
       uses: actions/setup-python@v5
-      with: { python-version: "3.11" }
+      with: { python-version-file: .python-version }
     # The runner's image includes Maven.
     - uses: actions/setup-java@v4
-      with: { distribution: temurin, java-version: "17" }
+      with: { distribution: temurin, java-version: "25" }
     - uses: actions/setup-go@v5
       with: { go-version-file: ci/suites/fixtures/apps/go/go.mod, cache: false }
     - uses: actions/setup-node@v4
-      with: { node-version: "20" }
+      with: { node-version: "26" }
     - uses: mamba-org/setup-micromamba@v2
       with: { init-shell: none }
 

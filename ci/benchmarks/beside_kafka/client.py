@@ -40,7 +40,17 @@ def program() -> Path:
     [library] = libraries.glob("librdkafka*")
     output = TARGET / "bench/kafka-client"
     output.parent.mkdir(exist_ok=True)
-    run("gcc", "-O2", "-Wall", "-o", output, Path(__file__).with_suffix(".c"), library, f"-Wl,-rpath,{libraries}")
+    run(
+        "gcc",
+        "-std=gnu23",
+        "-O2",
+        "-Wall",
+        "-o",
+        output,
+        Path(__file__).with_suffix(".c"),
+        library,
+        f"-Wl,-rpath,{libraries}",
+    )
     return output
 
 

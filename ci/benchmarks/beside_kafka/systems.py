@@ -154,7 +154,7 @@ class Topic:
         self.brokers = system.cluster.brokers
         self.admin = admin_of(system.cluster)
 
-    def __enter__(self) -> "Topic":
+    def __enter__(self) -> Topic:
         result(self.admin.create_topics([NewTopic(self.name, self.partitions, 3, config=self.system.topic_settings)]))
         until(f"{self.system.name} serves {self.name}", self._is_served)
         return self

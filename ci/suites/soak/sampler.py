@@ -96,7 +96,7 @@ def usage(node: Node) -> dict[str, float]:
             "threads": int(status["Threads"]),
             "files": len(os.listdir(process / "fd")),
         }
-    except (OSError, KeyError):
+    except OSError, KeyError:
         return {}
 
     blocks = 0

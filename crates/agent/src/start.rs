@@ -25,7 +25,6 @@ use seedlog_server::{
     Diagnostics, Endpoints, GossipView, KafkaState, NativeState, Service, ServiceConfig, ServingNode, StopSignal,
 };
 use seedlog_state::FeatureLevel;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 pub struct StartedAgent {
@@ -334,15 +333,12 @@ async fn start_raft(
     let repairing = context.repairing.subscribe();
     select! {
         started = Node::start_in_context(disk, data_dir.raft_dir(), config, context) => started,
-        never = serve_during_repair(endpoints, repairing) => match never {},
+        never = serve_during_repair(endpoints, repairing) => never,
     }
 }
 
 /// While the node repairs its log, shows the progress to clients, and serves its intact entries to peers.
-async fn serve_during_repair(
-    endpoints: &Endpoints,
-    mut repairing: watch::Receiver<Option<StartupRepairStatus>>,
-) -> Infallible {
+async fn serve_during_repair(endpoints: &Endpoints, mut repairing: watch::Receiver<Option<StartupRepairStatus>>) -> ! {
     loop {
         let current = repairing.borrow_and_update().clone();
         if let Some(repair) = current {

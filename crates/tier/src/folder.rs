@@ -205,8 +205,8 @@ pub(crate) fn object_name(partition: PartitionId, info: &ObjectInfo) -> String {
 fn parse_object_name(name: &str) -> Option<(PartitionId, u64)> {
     let (partition, rest) = name.split_once('-')?;
     let (end_offset, _random) = rest.split_once('-')?;
-    Some((partition.parse().ok()?, end_offset.parse().ok()?))
-        .filter(|_| (partition.len(), end_offset.len()) == (10, 20))
+    let is_padded = partition.len() == 10 && end_offset.len() == 20;
+    is_padded.then_some((partition.parse().ok()?, end_offset.parse().ok()?))
 }
 
 fn object_path(partition: PartitionId, info: &ObjectInfo) -> String {

@@ -36,10 +36,9 @@ pub fn ddmin<T: Clone, E>(
 mod tests {
     use super::ddmin;
     use proptest::prelude::*;
-    use std::convert::Infallible;
 
     fn least(all: Vec<u32>, fails: impl Fn(&[u32]) -> bool) -> Vec<u32> {
-        let Ok(least) = ddmin::<_, Infallible>(all, |choices| Ok(choices.iter().position(|choice| fails(choice))));
+        let Ok(least) = ddmin::<_, !>(all, |choices| Ok(choices.iter().position(|choice| fails(choice))));
         least
     }
 

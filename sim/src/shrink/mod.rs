@@ -57,7 +57,6 @@ mod tests {
     use super::*;
     use crate::plan::{Fault, plan};
     use crate::workload::native::Native;
-    use std::convert::Infallible;
 
     /// Decides with a closure which plan fails, and counts the runs.
     struct Fake<F> {
@@ -66,9 +65,9 @@ mod tests {
     }
 
     impl<F: Fn(&Plan) -> bool> PlanRunner for Fake<F> {
-        type Error = Infallible;
+        type Error = !;
 
-        fn first_failing(&mut self, plans: &[Plan]) -> Result<Option<usize>, Infallible> {
+        fn first_failing(&mut self, plans: &[Plan]) -> Result<Option<usize>, !> {
             let tried = plans.len().min(self.left);
             self.left -= tried;
             Ok(plans[..tried].iter().position(|plan| (self.fails)(plan)))

@@ -41,7 +41,7 @@ class Member:
             self.request["topic_partitions"] = response["assignment"]["topic_partitions"]
         return sum(len(topic["partitions"]) for topic in self.request["topic_partitions"])
 
-    def wait_for(self, count: int) -> "Member":
+    def wait_for(self, count: int) -> Member:
         """Kafka may compute an assignment after it has responded."""
         until(f"the member has {count} partitions", lambda: self.heartbeat() == count, interval=0.02)
         self.heartbeat()

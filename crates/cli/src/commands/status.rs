@@ -61,7 +61,7 @@ pub async fn run(connection: Connection, format: Output) -> Exit {
     text += &limit_warnings_text(&members);
     text += &raise_level_hint(&members).unwrap_or_default();
 
-    output::result(format, &json, &text)?;
+    output::in_format(format, &json, &text)?;
     for warning in members.iter().filter_map(|member| slow_disk_warning(member, &members)) {
         eprintln!("seedlog: {warning}");
     }

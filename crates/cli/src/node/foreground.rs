@@ -7,7 +7,6 @@ use crate::process::signals::Signals;
 use seedlog_agent::{Agent, Config, Node, StartError, StopReason};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{RealDisk, ReservingDisk};
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -144,12 +143,12 @@ async fn serve<T>(
     let _while_serving = on_ready(agent).await?;
     seedlog_runtime::select! {
         reason = agent.stopped() => Ok(reason),
-        never = report_readiness(agent.node()) => match never {},
+        never = report_readiness(agent.node()) => never,
     }
 }
 
 /// Logs when the node cannot serve for longer than an election takes, and when it can serve again.
-async fn report_readiness(node: &Node) -> Infallible {
+async fn report_readiness(node: &Node) -> ! {
     loop {
         node.monitor().unready().await;
         let is_long_outage = clock::timeout(OUTAGE_WARNING_DELAY, node.monitor().ready()).await.is_err();
@@ -160,7 +159,7 @@ async fn report_readiness(node: &Node) -> Infallible {
             }
         }
         if node.stop_reason().is_some() {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
     }
 }

@@ -65,12 +65,16 @@ pub fn bytes(bytes: &[u8]) -> Result<StdoutState, Failure> {
     check_write(stdout()?.write_all(bytes))
 }
 
-/// Prints the result of a command that has succeeded.
-pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
+pub fn in_format(format: Output, as_json: &impl Serialize, as_text: &str) -> Result<StdoutState, Failure> {
     match format {
         Output::Json => json(as_json),
         Output::Text => bytes(printable::lines(as_text).as_bytes()),
-    }?;
+    }
+}
+
+/// Prints the result of a command that has succeeded.
+pub fn result(format: Output, as_json: &impl Serialize, as_text: &str) -> Exit {
+    in_format(format, as_json, as_text)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -13,7 +13,6 @@ use crate::target::Target;
 use crate::topics::require_topic;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_trace::Context;
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -50,7 +49,7 @@ impl ProducerState {
     }
 
     /// Fails the queued records at their deadlines. Batches in flight are covered by the response timeout.
-    async fn enforce_delivery_timeout(&self, last_error: &Error) -> Infallible {
+    async fn enforce_delivery_timeout(&self, last_error: &Error) -> ! {
         if !self.pipeline().has_record_deadlines() {
             std::future::pending::<()>().await;
         }
@@ -199,7 +198,7 @@ impl SenderTask {
         seedlog_runtime::select! {
             result = self.send_batches(address, sender) => result,
             result = receiving => result,
-            never = shared.enforce_delivery_timeout(last_error) => match never {},
+            never = shared.enforce_delivery_timeout(last_error) => never,
         }
     }
 

@@ -12,7 +12,6 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::GroupPartition;
 use seedlog_runtime::{clock, select};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -74,7 +73,7 @@ pub async fn run(
         }
     };
 
-    let Err(error): Result<Infallible, Error> = select! {
+    let Err(error): Result<!, Error> = select! {
         ended = member.run() => ended,
         ended = commits => ended,
     };
@@ -91,7 +90,7 @@ fn report_if_transient(error: Error, transient_errors: &mpsc::Sender<Error>) -> 
 }
 
 impl MemberTask {
-    async fn run(&mut self) -> Result<Infallible, Error> {
+    async fn run(&mut self) -> Result<!, Error> {
         let is_cooperative = self.session.options.strategies == [Strategy::CooperativeSticky];
         let shared = self.session.shared.clone();
         loop {
@@ -144,7 +143,7 @@ impl MemberTask {
     }
 
     /// Joins, and stays in that generation as long as possible.
-    async fn run_generation(&mut self) -> Result<Infallible, SessionInterruption> {
+    async fn run_generation(&mut self) -> Result<!, SessionInterruption> {
         let shared = self.session.shared.clone();
         shared.progress.send_modify(|progress| progress.is_joining = true);
         let (generation, assigned) = self.session.join().await?;
@@ -172,7 +171,7 @@ impl MemberTask {
     }
 
     /// Sends heartbeats, and watches for new partitions, until the generation ends.
-    async fn stay_in_generation(&mut self) -> Result<Infallible, SessionInterruption> {
+    async fn stay_in_generation(&mut self) -> Result<!, SessionInterruption> {
         let mut checked_at = clock::now();
         loop {
             let mut result = self.heartbeat_after_pause().await;

@@ -129,7 +129,7 @@ impl Script {
         let number = input.nudged(self.batch.wrapping_add(1));
         let is_committed = input.u8() > 127;
         let last = self.checkpoint.last.map_or(0, |last| last.index);
-        let committed = Some(input.nudged(last) % u64::MAX).filter(|_| is_committed && self.checkpoint.last.is_some());
+        let committed = (is_committed && self.checkpoint.last.is_some()).then_some(input.nudged(last) % u64::MAX);
         let header = BatchHeader {
             length: input.u8().into(),
             number,

@@ -8,13 +8,12 @@
 use crate::leader::KnownLeader;
 use crate::node::Node;
 use seedlog_runtime::clock;
-use std::convert::Infallible;
 
 /// The leader counts as unreachable after this many failed pings in a row. A busy leader may miss one or two.
 const FAILURES_MAX: u32 = 3;
 
 /// Pings the leader every few seconds, and records in the node's `ContactTracker` whether it is unreachable.
-pub async fn run(node: &Node) -> Infallible {
+pub async fn run(node: &Node) -> ! {
     let contact = node.peers().contact();
     let peer_timeout = node.config().peer_timeout();
     let heard = || contact.recent_leader_request(peer_timeout).map(|last| last.leader);

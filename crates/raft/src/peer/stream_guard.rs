@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 /// Ends a request stream when dropped, even if the transport still holds the stream. This keeps an abandoned stream
 /// from consuming requests that belong to its replacement.
 pub struct StreamGuard {
-    _open: oneshot::Sender<std::convert::Infallible>,
+    _open: oneshot::Sender<!>,
 }
 
 /// Wraps `requests` in a stream that ends when the returned guard is dropped.

@@ -16,7 +16,7 @@ pub async fn run(node: Node) {
     select! {
         _ = node.stopped() => {}
         () = check_periodically(&node) => {}
-        never = ping::run(&node) => match never {},
+        never = ping::run(&node) => never,
     }
 }
 

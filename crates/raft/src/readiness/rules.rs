@@ -205,6 +205,7 @@ pub fn is_majority_without(membership: &Membership, missing: &BTreeSet<NodeId>) 
 }
 
 #[cfg(test)]
+#[expect(clippy::single_range_in_vec_init, reason = "each range is one set of voters")]
 mod tests {
     use super::LeaderContact::{NotHeard, ThisNode};
     use super::NotReadyReason::*;

@@ -51,7 +51,7 @@ impl MemoryExcess {
         let bytes = self.bytes.load(Relaxed);
         let has_grown = |before: usize| bytes > before.max(critical_excess_bytes(budget)) + budget / 64;
         let next = |before| (bytes < before || has_grown(before)).then_some(bytes);
-        self.growth_baseline.fetch_update(Relaxed, Relaxed, next).is_ok_and(has_grown)
+        self.growth_baseline.try_update(Relaxed, Relaxed, next).is_ok_and(has_grown)
     }
 
     #[cfg(all(test, not(madsim)))]

@@ -208,8 +208,8 @@ impl Listener {
         crate::select! {
             () = shutdown => {}
             failed = accept => {
-                let error: io::Result<std::convert::Infallible> = failed;
-                return error.map(|never| match never {});
+                let error: io::Result<!> = failed;
+                return error.map(|never| never);
             }
         }
         drop(self.endpoint);

@@ -130,5 +130,5 @@ async fn local_changed_matches(
     }
     // A request with a pattern may create the member or change its pattern, so it always carries the list.
     let is_stored = request.pattern.is_none() && stored.is_some_and(|stored| stored.matched_topics == visible);
-    Ok(Some(visible).filter(|_| !is_stored))
+    Ok((!is_stored).then_some(visible))
 }

@@ -8,13 +8,12 @@ use seedlog_client::kafka::messages::{
     MemberAssignment, SyncGroupRequest,
 };
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 
 /// A slower join may have been forwarded twice, and its second copy can arrive at any time.
 pub const JOIN_TAKES_MAX: Duration = Duration::from_millis(400);
 
 impl Process<'_> {
-    pub async fn run_classic(&mut self) -> Result<Infallible, Ending> {
+    pub async fn run_classic(&mut self) -> Result<!, Ending> {
         loop {
             if !self.slot.settings.is_cooperative {
                 self.hold(&BTreeSet::new());

@@ -8,7 +8,6 @@ use seedlog_client::kafka::messages::{
     STATIC_LEAVE_EPOCH,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 
 /// After this many joins without a response, the process assumes that the nodes lack the protocol.
 const UNANSWERED_JOINS_MAX: u32 = 3;
@@ -41,7 +40,7 @@ struct NextAssignment {
 }
 
 impl Process<'_> {
-    pub async fn run_consumer(&mut self) -> Result<Infallible, Ending> {
+    pub async fn run_consumer(&mut self) -> Result<!, Ending> {
         self.member_id = format!("{}-{}", self.slot.context.client, now_ns() / 1_000_000);
         let mut state = HeartbeatState::default();
         loop {

@@ -92,7 +92,7 @@ pub async fn check(CheckArgs { selection, connection }: CheckArgs, format: Outpu
     }
 
     let json = json!({ "allowed": is_allowed, "is_unknown_user": is_unknown_user, "checks": checks });
-    output::result(format, &json, &text)?;
+    output::in_format(format, &json, &text)?;
     Ok(if is_allowed { ExitCode::SUCCESS } else { ExitCode::from(FAILED) })
 }
 

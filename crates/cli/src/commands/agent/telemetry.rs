@@ -7,7 +7,6 @@ use seedlog_agent::{Agent, Config};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::RealDisk;
 use seedlog_trace::{DebugFile, Endpoint, ExportTargets, Exporter, Ratio, Sampling, Tracer, new_debug_files};
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,7 +74,7 @@ impl Telemetry {
     pub async fn export_during<T>(mut self, agent: &Agent, running: impl Future<Output = T>) -> T {
         let ended = seedlog_runtime::select! {
             ended = running => ended,
-            never = self.write_metrics(agent) => match never {},
+            never = self.write_metrics(agent) => never,
         };
         self.write_metrics_once(agent).await;
         if let Some(exporter) = self.exporter {
@@ -85,7 +84,7 @@ impl Telemetry {
     }
 
     /// Writes the metrics to their file repeatedly.
-    async fn write_metrics(&mut self, agent: &Agent) -> Infallible {
+    async fn write_metrics(&mut self, agent: &Agent) -> ! {
         while self.metrics.is_some() {
             self.write_metrics_once(agent).await;
             clock::sleep(METRICS_WRITE_INTERVAL).await;

@@ -57,7 +57,7 @@ impl CallBudget {
         if self.deadline.is_some_and(|deadline| clock::now() >= deadline) {
             return false;
         }
-        self.calls_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1)).is_ok()
+        self.calls_left.try_update(Ordering::Relaxed, Ordering::Relaxed, |calls| calls.checked_sub(1)).is_ok()
     }
 
     /// Allows no further calls. Open calls continue.

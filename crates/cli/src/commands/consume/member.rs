@@ -13,7 +13,6 @@ use crate::failure::{Failure, INTERRUPTED};
 use crate::process::signals::Signals;
 use seedlog_client::{ApiError, Consumer, ConsumerOptions, Error, Record, Start, TailError, TopicClient};
 use seedlog_runtime::{clock, select};
-use std::convert::Infallible;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
@@ -89,7 +88,7 @@ async fn poll_and_print(
         let polled = select! {
             () = signals.next() => return interrupted(args),
             polled = consumer.poll(records_max) => polled,
-            never = explain_the_wait(), if is_first => match never {},
+            never = explain_the_wait(), if is_first => never,
         };
         is_first = false;
         let records = polled.or_else(|failed| warn_or_fail(failed, args))?;
@@ -147,7 +146,7 @@ fn interrupted(args: &ConsumeArgs) -> Result<(), Failure> {
 }
 
 /// Tells the user why joining the group is slow. The future never completes.
-async fn explain_the_wait() -> Infallible {
+async fn explain_the_wait() -> ! {
     clock::sleep(JOIN_NOTICE_DELAY).await;
     eprintln!(
         "seedlog: waiting for the other members of the group; a killed member remains until its session times out"

@@ -15,7 +15,6 @@ use crate::process::signals::Signals;
 use seedlog_client::{Dialer, Role, Server};
 use seedlog_runtime::clock;
 use seedlog_runtime::disk::{Disk as _, RealDisk};
-use std::convert::Infallible;
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitCode, ExitStatus};
@@ -61,7 +60,7 @@ pub async fn run(
 
     let ended = seedlog_runtime::select! {
         () = signals.next() => Ok(()),
-        failed = cluster.supervise(session) => failed.map(|never| match never {}),
+        failed = cluster.supervise(session) => failed.map(|never| never),
     };
     match &ended {
         Ok(()) if !signals.are_from_outside() => {}
@@ -101,7 +100,7 @@ impl DevCluster<'_> {
     }
 
     /// Runs until a node fails.
-    async fn supervise(&mut self, session: &Session<'_>) -> Result<Infallible, Failure> {
+    async fn supervise(&mut self, session: &Session<'_>) -> Result<!, Failure> {
         let late = |_| Failure::new(format!("the cluster has no leader or too few voters after {READY_TIMEOUT:?}"));
         let mut leader = clock::timeout(READY_TIMEOUT, self.wait_until_ready()).await.map_err(late)??;
         let nodes = self.running_nodes(leader);

@@ -53,7 +53,7 @@ fn copy((mut from, mut to): (TcpStream, TcpStream), flips: &AtomicUsize) {
     while let Ok(length @ 1..) = from.read(&mut bytes) {
         let found = bytes[..length].windows(VALUE.len()).position(|window| window == VALUE);
         if let Some(at) = found
-            && flips.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+            && flips.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
         {
             bytes[at] ^= 1;
         }

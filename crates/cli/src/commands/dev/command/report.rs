@@ -11,6 +11,7 @@ use crate::logs::print_message;
 use crate::output::{self, Output, counted};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use std::process::ExitCode;
 
 pub struct PassedSweep {
     seed_count: u64,
@@ -96,7 +97,9 @@ impl FailedSeed<'_> {
             "runs": tally.map(|tally| tally.runs),
             "command": command,
         });
-        output::result(format, &as_json, &format!("{}\nTo repeat the run:\n  {command}\n", self.explanation(finding)))
+        let text = format!("{}\nTo repeat the run:\n  {command}\n", self.explanation(finding));
+        output::in_format(format, &as_json, &text)?;
+        Ok(ExitCode::from(self.ending.exit_code()))
     }
 
     fn explanation(&self, finding: &Finding) -> String {

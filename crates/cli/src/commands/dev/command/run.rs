@@ -9,7 +9,6 @@ use crate::commands::dev::session::Audience;
 use crate::failure::Failure;
 use crate::process::signals::{OtherSignals, Signals};
 use seedlog_runtime::{clock, select};
-use std::convert::Infallible;
 use std::ffi::c_int;
 use std::fmt;
 use std::future::pending;
@@ -92,7 +91,7 @@ impl<'a> Runner<'a> {
         };
 
         let _ = stop.send(libc::SIGTERM);
-        serving.await?;
+        let _broker_exit_code = serving.await?;
         run
     }
 
@@ -139,7 +138,7 @@ impl<'a> Runner<'a> {
                     process.kill().await;
                     return Ok(Ending::TimedOut { after: limit });
                 }
-                never = &mut calming => match never {},
+                never = &mut calming => never,
             }
         }
     }
@@ -150,7 +149,7 @@ pub fn time_with_faults(time_limit: Duration) -> Duration {
     time_limit / 2
 }
 
-async fn end_faults_after(time: Duration, chaos: Option<&Chaos>) -> Infallible {
+async fn end_faults_after(time: Duration, chaos: Option<&Chaos>) -> ! {
     clock::sleep(time).await;
     if let Some(chaos) = chaos {
         chaos.end_faults("after half of the time limit").await;

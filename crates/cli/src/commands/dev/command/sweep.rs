@@ -15,7 +15,6 @@ use crate::process::signals::Signals;
 use seedlog_runtime::clock::{self, Instant};
 use std::io::{self, Seek as _};
 use std::ops::Range;
-use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -113,8 +112,7 @@ impl Sweep<'_> {
         let deadline = clock::now() + shrink_time.duration();
         let mut reruns = Reruns { sweep: self, seed, ending, deadline };
         let finding = shrink::shrink(&mut reruns, failed.history.scheduled).await?;
-        report.print(&finding, format)?;
-        Ok(ExitCode::from(ending.exit_code()))
+        report.print(&finding, format)
     }
 }
 
