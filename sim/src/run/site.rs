@@ -12,7 +12,7 @@ use crate::links::configure;
 use crate::machine::Machine;
 use crate::plan::Plan;
 use crate::supervisor::Supervisor;
-use crate::workload::Clients;
+use crate::workload::{Clients, tiering};
 use crate::world::World;
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -108,6 +108,7 @@ impl Site {
 
         let left = RECOVERY_TIMEOUT.saturating_sub(began.elapsed());
         clients.run_steps_after_writers().await;
+        let left = left + tiering::time_to_read_objects(plan, world);
 
         let finish = async {
             // With lost messages, each step of `check_lone_write` could take long.

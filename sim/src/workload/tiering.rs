@@ -98,6 +98,12 @@ pub fn node_settings(plan: &Plan, world: &World) -> Option<TierSettings> {
     Some(TierSettings { bucket, delete_delay: DELETE_DELAY })
 }
 
+/// A read ends with its object, and the objects are tiny. So a reader needs one call, of four messages, for each.
+pub fn time_to_read_objects(plan: &Plan, world: &World) -> Duration {
+    let bucket = world.lock().bucket.clone();
+    Duration::from_millis(4 * plan.network.latency_ms_max * bucket.objects().len() as u64)
+}
+
 impl Tiering {
     /// Disturbs the bucket during the trouble, and checks its deletions until the run ends.
     async fn run_bucket(self, ClientContext { plan, world, mut rng, .. }: ClientContext) {

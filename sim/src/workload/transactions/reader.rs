@@ -114,6 +114,9 @@ impl OutputReader {
             let model = &world.lock().model;
             let was_applied = |it: Removal| model.applied_ns(node, it.index).is_some_and(|at_ns| at_ns < called_ns);
             let partition = model.partition(place).expect("the topics stay");
+            // A Kafka fetch ends after its wait, also if the bucket has not answered yet.
+            let may_be_empty = matches!(protocol, ReadProtocol::Kafka) && partition.is_evicted(offset);
+            let known_end = if may_be_empty { offset } else { known_end };
             partition
                 .check_progress(offset, next_offset, known_end)
                 .and_then(|()| partition.check_read(offsets, &records, was_applied))
