@@ -118,7 +118,8 @@ mod tests {
 
     fn check(listen_addr: &str, uri: &str, headers: &[(&str, &str)]) -> Result<(), String> {
         let hosts = AllowedHosts::new(listen_addr.parse().unwrap(), &["Seedlog-1".to_owned()]);
-        let request = headers.iter().fold(Request::get(uri), |request, (name, value)| request.header(*name, *value));
+        let request =
+            headers.iter().fold(Request::get(uri), |request, (name, value)| request.header(*name, value.as_bytes()));
         hosts.check(&request.body(()).unwrap().into_parts().0).map_err(|failure| failure.to_string())
     }
 
