@@ -7,7 +7,7 @@ mod stale_claim;
 use crate::client::*;
 use crate::plan::MirrorPlan;
 use crate::run::Site;
-use crate::workload::compaction;
+use crate::workload::{compaction, tiering};
 use futures_util::future::join3;
 use machine::MirrorMachine;
 use seedlog_runtime::clock;
@@ -26,9 +26,10 @@ pub async fn run(plan: &Plan, mirroring: &MirrorPlan, world: World, destination_
         join3(source.run_faults_and_heal(), destination.run_faults_and_heal(), killing).await;
     if source_healed && destination_healed {
         source.finish().await;
-        if !world.has_failed() && machine.wait_until_caught_up(RECOVERY_TIMEOUT).await {
+        let read_timeout = RECOVERY_TIMEOUT + tiering::time_to_read_objects(plan, &world);
+        if !world.has_failed() && machine.wait_until_caught_up(read_timeout).await {
             machine.send_stale_requests(RECOVERY_TIMEOUT).await;
-            if clock::timeout(RECOVERY_TIMEOUT, machine.compare()).await.is_err() {
+            if clock::timeout(read_timeout, machine.compare()).await.is_err() {
                 world.fail("liveness", "after heal both logs could not be read to their ends in time");
             }
             destination.finish().await;

@@ -10,7 +10,7 @@ use crate::history::Outcome;
 use crate::machine::Machine;
 use crate::plan::{Fault, Plan};
 use crate::supervisor::{BitRotReaction, Supervisor};
-use crate::workload::Clients;
+use crate::workload::{Clients, tiering};
 use crate::world::{World, WorldState, now_ns};
 use madsim::net::NetSim;
 use seedlog_runtime::clock;
@@ -33,12 +33,9 @@ pub(super) async fn check_bit_rot(
     match reaction {
         BitRotReaction::Refuses => {}
         BitRotReaction::Serves => {
-            let reading = clock::timeout(
-                RECOVERY_TIMEOUT,
-                clients.examine(reader::read_damaged(plan.clone(), world.clone(), number)),
-            )
-            .await;
-            if reading.is_err() && !supervisor.has_refused() {
+            let wait_max = RECOVERY_TIMEOUT + tiering::time_to_read_objects(plan, world);
+            let reading = clients.examine(reader::read_damaged(plan.clone(), world.clone(), number));
+            if clock::timeout(wait_max, reading).await.is_err() && !supervisor.has_refused() {
                 let what = "after a bit flipped, the log could neither be read nor was refused in time";
                 world.fail("liveness", what);
             }

@@ -37,7 +37,8 @@ impl Drop for RestoredCluster {
 
 /// Starts and checks the restored cluster. It keeps running, because a mirror may use it as its source.
 pub(super) async fn start_in_time(backups: BackupMachine, source: Plan, world: World) {
-    match clock::timeout(RECOVERY_TIMEOUT, start(&backups, &source, &world)).await {
+    let wait_max = RECOVERY_TIMEOUT + crate::workload::tiering::time_to_read_objects(&source, &world);
+    match clock::timeout(wait_max, start(&backups, &source, &world)).await {
         Ok(cluster) => world.lock().restored_cluster = cluster,
         Err(_) => world.fail("backup", "a cluster from the backup did not serve in time"),
     }

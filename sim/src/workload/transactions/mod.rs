@@ -218,7 +218,8 @@ async fn finish(plan: Plan, world: World) {
             reads.push(OutputReader::at(context(READER + node, place), node).read_to_the_end(protocol));
         }
     }
-    with_short_timeout(&world, RECOVERY_TIMEOUT, "a reader does not reach the end of an output", join_all(reads)).await;
+    let wait_max = RECOVERY_TIMEOUT + super::tiering::time_to_read_objects(&plan, &world);
+    with_short_timeout(&world, wait_max, "a reader does not reach the end of an output", join_all(reads)).await;
 }
 
 async fn with_short_timeout(world: &World, wait_max: Duration, failure: &str, step: impl Future) {
