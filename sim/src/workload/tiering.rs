@@ -19,6 +19,8 @@ const TIER_OPERATOR: u32 = 913;
 const DELETE_DELAY: Duration = Duration::from_secs(3);
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
+const OBJECT_LOADED_WITHIN: Duration = Duration::from_millis(10);
+
 /// After the last fault of the bucket, the nodes notice within this time that it works.
 const NOTICED_WITHIN: Duration = Duration::from_secs(4);
 
@@ -98,10 +100,12 @@ pub fn node_settings(plan: &Plan, world: &World) -> Option<TierSettings> {
     Some(TierSettings { bucket, delete_delay: DELETE_DELAY })
 }
 
-/// A read ends with its object, and the objects are tiny. So a reader needs one call, of four messages, for each.
+/// A read ends with its object, and the objects are tiny. So a reader needs one call, of four messages, for each. The
+/// node that serves it must load the object, and so must each node whose copy of the log is compared.
 pub fn time_to_read_objects(plan: &Plan, world: &World) -> Duration {
     let bucket = world.lock().bucket.clone();
-    Duration::from_millis(4 * plan.network.latency_ms_max * bucket.objects().len() as u64)
+    let call = Duration::from_millis(4 * plan.network.latency_ms_max);
+    (call + OBJECT_LOADED_WITHIN * (1 + plan.nodes)) * bucket.objects().len() as u32
 }
 
 impl Tiering {
