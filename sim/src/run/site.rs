@@ -91,6 +91,8 @@ impl Site {
         let Site { plan, world, clients, supervisor } = self;
         // From now on, no forgotten call changes the log.
         sim::set_late_calls(0.0);
+        // These delays would add up in the last reads.
+        sim::set_buggify("read_alone", 0.0);
 
         let began = madsim::time::Instant::now();
         let stop = async {

@@ -183,9 +183,7 @@ impl Tiering {
         clock::sleep(Duration::from_nanos(works_ns.saturating_sub(now_ns()))).await;
         // Each read ends with its small object, so these delays would add up to minutes in the last reads.
         #[cfg(madsim)]
-        for point in ["late_read", "read_alone"] {
-            seedlog_runtime::sim::set_buggify(point, 0.0);
-        }
+        seedlog_runtime::sim::set_buggify("late_read", 0.0);
         if !self.evicts_all {
             return;
         }

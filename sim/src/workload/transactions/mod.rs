@@ -59,6 +59,8 @@ pub struct Transactions {
     pub deletes_topics: bool,
     /// Whether each output has a consumer.
     pub has_readers: bool,
+    /// If not 0: the `fetch.min.bytes` of these consumers.
+    pub fetch_min_bytes: i32,
     /// Whether an operator lists and aborts transactions.
     pub has_operator: bool,
     /// Whether this operator also trims the outputs.
@@ -175,7 +177,8 @@ async fn work(plan: Plan, world: World, transactions: Transactions) {
     }
     if transactions.has_readers {
         for (client, place) in (READERS..).zip([plain, compacted]) {
-            drop(seedlog_runtime::spawn(OutputReader::new(context(client, place)).follow()));
+            let reader = OutputReader::new(context(client, place));
+            drop(seedlog_runtime::spawn(reader.follow(transactions.fetch_min_bytes.max(1))));
         }
     }
     for task in writing {

@@ -14,6 +14,7 @@ pub struct OutputReader {
     context: ClientContext,
     session: KafkaSession,
     topic_id: Option<Uuid>,
+    min_bytes: i32,
 }
 
 /// The result of one request. Without progress, `next_offset` is the offset of the request.
@@ -24,7 +25,7 @@ struct ReadPage {
 
 impl OutputReader {
     pub fn new(context: ClientContext) -> OutputReader {
-        OutputReader { session: KafkaSession::new(&context), context, topic_id: None }
+        OutputReader { session: KafkaSession::new(&context), context, topic_id: None, min_bytes: 1 }
     }
 
     /// A reader that always asks `node`.
@@ -35,7 +36,8 @@ impl OutputReader {
     }
 
     /// Follows the end until the clients stop. Now and then it goes back, to read what has been compacted since.
-    pub async fn follow(mut self) {
+    pub async fn follow(mut self, min_bytes: i32) {
+        self.min_bytes = min_bytes;
         let mut offset = 0;
         while !self.context.is_over() {
             let rng = &mut self.context.rng;
@@ -136,7 +138,7 @@ impl OutputReader {
             FetchPartition { offset: offset.cast_signed(), max_bytes: bytes_max.cast_signed(), ..Default::default() };
         let request = FetchRequest {
             max_wait_ms: wait.as_millis() as i32,
-            min_bytes: 1,
+            min_bytes: self.min_bytes,
             isolation_level: READ_COMMITTED,
             topics: vec![FetchTopic { name: place.topic.to_owned(), id: self.topic_id?, partitions: vec![asked] }],
             ..FetchRequest::default()
