@@ -250,7 +250,7 @@ impl FetchRead<'_> {
         let first_offset = cursor.next;
         let types = self.view.timestamp_types(cursor.partition.id);
         let mut batches = page.list.into_iter().peekable();
-        while let Some(stored) = batches.next_if(|stored| self.admit_batch(cursor, stored.batch.bytes().len())) {
+        while let Some(stored) = batches.next_if(|stored| self.admit_batch(cursor, stored)) {
             self.add_batch(cursor, stored, &types);
         }
 
@@ -265,12 +265,18 @@ impl FetchRead<'_> {
         cursor.next > first_offset
     }
 
-    /// Whether the response takes a batch of this length. A partition's first batch may exceed the partition's limit,
-    /// unless that is 0.
-    fn admit_batch(&mut self, cursor: &FetchCursor, length: usize) -> bool {
+    /// Whether the response takes this batch. A partition's first batch may exceed the partition's limit, unless that
+    /// is 0.
+    fn admit_batch(&mut self, cursor: &FetchCursor, stored: &StoredBatch) -> bool {
         if self.size.is_empty() {
             return true;
         }
+        // Since the previous read, compaction may have merged records that the response has into this batch.
+        if stored.first_offset < cursor.next && !cursor.batches.0.is_empty() {
+            return false;
+        }
+
+        let length = stored.batch.bytes().len();
         if length > self.size.bytes_left() {
             self.size.mark_full();
             return false;
