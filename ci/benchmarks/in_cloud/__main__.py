@@ -11,15 +11,16 @@ from operator import itemgetter
 
 from beside_kafka import client, loads
 from beside_kafka.client import Writer
+from beside_kafka.comparison import warm_up
 from beside_kafka.results import KAFKA, OTHER_SEEDLOG, SEEDLOG, SYNCING_KAFKA
 from beside_kafka.rows import number, rate
 from beside_kafka.systems import DefaultKafka, System, Topic, in_turns, seedlog_cluster
 from fixtures import cloud, run
 
-from . import cpu, replay, retention
+from . import cpu, gathering, replay, retention, tiered
 
-PLAINTEXT_LOADS = ["write", "follow", "read", "replay", "retention", "partitions"]
-LOADS = [*PLAINTEXT_LOADS, "tls", "cpu"]
+PLAINTEXT_LOADS = ["write", "follow", "read", "replay", "gathering", "retention", "partitions"]
+LOADS = [*PLAINTEXT_LOADS, "tiered", "tls", "cpu"]
 SECONDS = 2
 # librdkafka sends a request for each partition, and an idempotent producer has at most five requests in flight. At
 # twice this rate, records would wait in the client for that.
@@ -51,7 +52,7 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="ci/bench cloud")
     parser.add_argument("--loads", type=lambda names: names.split(","), default=LOADS)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--warm-up", type=float, default=30)
+    parser.add_argument("--warm-up", type=float, default=150)
     parser.add_argument("--compare")
     parser.add_argument("--without-kafka", action="store_true")
     options = parser.parse_args()
@@ -74,16 +75,52 @@ def select(results: dict[str, list], figure: Callable) -> Rounds:
 
 
 def measure_replay(table: Table, systems: list[System], layout: replay.Layout, rounds: int) -> None:
+    gathered = {}
+    waits = {}
     with contextlib.ExitStack() as stack:
-        topics = {system.name: stack.enter_context(Topic(system, partitions=2)) for system in systems}
-        for topic in topics.values():
-            replay.fill(topic, layout)
+        topics = {system.name: stack.enter_context(Topic(system, 1 + layout.others)) for system in systems}
+        for system in systems:
+            before = gathering.gathered_bytes(system)
+            replay.fill(topics[system.name], layout)
+            if gathering.can_gather(system):
+                waits[system.name] = [gathering.wait_until_done(system)]
+                gathered[system.name] = [(gathering.gathered_bytes(system) - before) / 1e6]
         replays = take_turns(systems, rounds, lambda system: replay.replay(topics[system.name], layout))
 
-    title = f"Cold replay between batches of {layout.gap_bytes // 1000} kB"
-    rate_min = 0.7 * layout.records_per_s_max()
-    table.row(f"{title}, records/s", select(replays, lambda it: it.records_per_s), least=rate_min)
-    table.row(f"{title}, first record, s", select(replays, lambda it: it.first_record_seconds), most=1)
+    title = f"Cold replay {layout.title}"
+    if layout in replay.QUIET_LAYOUTS:
+        print_replays(table, title, replays, least=40_000, first_record_seconds_max=0.2)
+        table.row(f"{title}, wait for gathering, s", waits)
+        table.row(f"{title}, gathered, MB", gathered)
+    else:
+        print_replays(table, title, replays)
+        table.row(f"{title}, gathered, MB", gathered, most=0)
+
+
+def print_replays(
+    table: Table,
+    title: str,
+    replays: dict[str, list],
+    least: float | None = None,
+    first_record_seconds_max: float | None = None,
+) -> None:
+    table.row(f"{title}, records/s", select(replays, lambda it: it.records_per_s), least=least)
+    first_record_seconds = select(replays, lambda it: it.first_record_seconds)
+    table.row(f"{title}, first record, s", first_record_seconds, most=first_record_seconds_max)
+
+
+def measure_tiered_replay(table: Table, rounds: int) -> None:
+    with cloud.delayed_network():
+        replays = {SEEDLOG: tiered.replays(replay.QUIET_LAYOUTS[0], rounds)}
+    print_replays(table, "Cold replay of a tiered topic", replays)
+
+
+def measure_gathering(table: Table, systems: list[System], rounds: int) -> None:
+    seedlogs = [system for system in systems if system.name != KAFKA]
+    costs = take_turns(seedlogs, rounds, gathering.write_beside_quiet_partitions)
+    title = "Write 20 MB/s beside 200 quiet partitions"
+    table.row(f"{title}, p99, ms", select(costs, lambda it: it.p99_ms))
+    table.row(f"{title}, gathered, % of the bytes", select(costs, lambda it: 100 * it.gathered_share), most=12.5)
 
 
 def measure_writes(table: Table, systems: list[System], rounds: int, prefix: str = "") -> None:
@@ -142,15 +179,17 @@ def measure_retention(table: Table, systems: list[System], options: argparse.Nam
 @contextlib.contextmanager
 def running_systems(programs: dict[str, str], options: argparse.Namespace, has_tls: bool) -> Iterator[list[System]]:
     """Yields one system for each cluster. Kafka comes last, and is warmed up."""
-    with cloud.delayed_network(), contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as stack:
         clusters = {name: seedlog_cluster(program, has_tls) for name, program in programs.items()}
         if not options.without_kafka:
             clusters[KAFKA] = DefaultKafka(clusters[SEEDLOG].certs)
         systems = [System(name, stack.enter_context(cloud.on_volumes(it))) for name, it in clusters.items()]
 
+        # With the network's delay, the JVM would get far fewer requests to learn from.
         if not options.without_kafka:
-            loads.write(systems[-1], replace(STEADY_WRITER, rate=1000, has_consumer=True), options.warm_up)
-        yield systems
+            warm_up(with_syncing_kafka(systems[-1:]), options.warm_up)
+        with cloud.delayed_network():
+            yield systems
 
 
 def with_syncing_kafka(systems: list[System]) -> list[System]:
@@ -166,8 +205,10 @@ def measure_plaintext(table: Table, systems: list[System], options: argparse.Nam
     if "read" in options.loads:
         measure_reads(table, systems, options.rounds)
     if "replay" in options.loads:
-        for layout in replay.LAYOUTS:
+        for layout in [*replay.QUIET_LAYOUTS, replay.EQUAL_LAYOUT]:
             measure_replay(table, systems, layout, options.rounds)
+    if "gathering" in options.loads:
+        measure_gathering(table, systems, options.rounds)
     if {"retention", "partitions"} & set(options.loads):
         measure_retention(table, systems, options)
 
@@ -199,6 +240,8 @@ def main() -> None:
     if set(PLAINTEXT_LOADS) & set(options.loads):
         with running_systems(programs, options, has_tls=False) as systems:
             measure_plaintext(table, systems, options)
+    if "tiered" in options.loads:
+        measure_tiered_replay(table, options.rounds)
     if "tls" in options.loads:
         with running_systems(programs, options, has_tls=True) as systems:
             for measure in measure_writes, measure_following, measure_reads:

@@ -7,28 +7,27 @@ from confluent_kafka import Consumer, TopicPartition
 
 from beside_kafka import disk, small_batches
 from beside_kafka.systems import Topic
-from fixtures.cloud import READ_BYTES_PER_S, READS_PER_S
 
 QUIET_VALUE_BYTES = 100
-# The headers of a batch with one record, and of its entry in seedlog's log.
-BATCH_OVERHEAD_BYTES = 150
 TIMEOUT_SECONDS = 120
 
 
 @dataclass(frozen=True)
 class Layout:
-    """Each of the `records` of the quiet partition is followed by a batch of `gap_bytes`."""
+    """Each of the `records` of the first partition is followed by a batch of `gap_bytes` in each of the `others`."""
 
+    title: str
     records: int
     gap_bytes: int
-
-    def records_per_s_max(self) -> float:
-        """The better of two ways to read a shared log: each batch alone, or everything in sequence."""
-        distance = QUIET_VALUE_BYTES + self.gap_bytes + 2 * BATCH_OVERHEAD_BYTES
-        return max(READS_PER_S, READ_BYTES_PER_S / distance)
+    others: int = 1
 
 
-LAYOUTS = [Layout(records=16_000, gap_bytes=16_000), Layout(records=5000, gap_bytes=100_000)]
+QUIET_LAYOUTS = [
+    Layout("between batches of 16 kB", records=16_000, gap_bytes=16_000),
+    Layout("between batches of 100 kB", records=5000, gap_bytes=100_000),
+]
+# seedlog's log makes no difference between topics and partitions.
+EQUAL_LAYOUT = Layout("of one of 30 equal topics", records=5000, gap_bytes=QUIET_VALUE_BYTES, others=29)
 
 
 @dataclass(frozen=True)
@@ -38,8 +37,7 @@ class Replay:
 
 
 def fill(topic: Topic, layout: Layout) -> None:
-    """`topic` has two partitions, of which the first is the quiet one."""
-    small_batches.fill(topic, layout.records, value_bytes=[QUIET_VALUE_BYTES, layout.gap_bytes])
+    small_batches.fill(topic, layout.records, value_bytes=[QUIET_VALUE_BYTES] + [layout.gap_bytes] * layout.others)
 
 
 def replay(topic: Topic, layout: Layout) -> Replay:

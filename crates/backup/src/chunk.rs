@@ -5,12 +5,14 @@
 //! ```text
 //! | magic 8 bytes | length of the checkpoint u32 | checkpoint | frame | frame | .. |
 //! ```
-//! The file name consists of the index of the first entry and the CRC-32C of the whole file.
+//! The file name consists of the index of the first entry and the CRC-32C of the whole file. An *addition* to a chunk is
+//! named in the same way, and has only frames. It saves a small backup from storing the whole state again.
 
 use crate::error::Error;
-use crate::manifest::{CHUNK_SUFFIX, ChunkInfo, LogPosition};
+use crate::manifest::{CHUNK_SUFFIX, ChunkFile, ChunkInfo, LogPosition};
 use crate::target::Target;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::future::join_all;
 use seedlog_log::format::crc32c;
 use seedlog_log::{CHECKPOINTS_PER_SEGMENT, put_frame, take_frames};
 use seedlog_runtime::buggify::Threshold;
@@ -21,6 +23,9 @@ use seedlog_state::{FeatureLevel, Outcome};
 const MAGIC: [u8; 8] = *b"SLCHUNK2";
 /// The usual size of a chunk. The next backup reads the last chunk again, to continue from its state.
 const CHUNK_BYTES: Threshold = Threshold::new(32 << 20, "small_writes", 4 << 10);
+/// A chunk takes additions up to this many times the size of a checkpoint, because each backup reads all of them.
+const CHECKPOINTS_PER_EXTENDED_CHUNK: Threshold<u64> = Threshold::new(2, "small_writes", 64);
+const ADDITIONS_MAX: usize = 64;
 
 /// Why a file, or the entries and the checkpoint from a node, do not form a chunk.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +61,24 @@ pub struct Chunk {
 }
 
 impl Chunk {
+    fn decode(mut bytes: Bytes) -> Result<Chunk, BadChunk> {
+        let body = bytes.strip_prefix(&MAGIC).ok_or(BadChunk::Header)?;
+        bytes.advance(bytes.len() - body.len());
+        let length = bytes.try_get_u32_le().map_err(|_| BadChunk::Header)? as usize;
+        let before = decode_checkpoint(bytes.get(..length).ok_or(BadChunk::Header)?)?;
+        let mut chunk = Chunk { after: before.clone(), before, entries: Vec::new() };
+        chunk.add_frames(bytes.slice(length..))?;
+        Ok(chunk)
+    }
+
+    fn add_frames(&mut self, frames: Bytes) -> Result<(), BadChunk> {
+        for entry in take_frames(frames).map_err(|error| BadChunk::Undecodable(error.to_string()))? {
+            apply_next(&mut self.after, &entry)?;
+            self.entries.push(entry);
+        }
+        Ok(())
+    }
+
     /// The entries, each with the outcome of applying it.
     pub fn outcomes(&self) -> impl Iterator<Item = (&Entry, Outcome)> {
         let mut checkpoint = self.before.clone();
@@ -90,6 +113,7 @@ impl Chunk {
 /// Builds a chunk entry by entry, and tracks the state after the last one.
 pub struct ChunkBuilder {
     before: LogPosition,
+    level_before: FeatureLevel,
     pub after: Checkpoint,
     bytes: BytesMut,
     checkpoint_bytes: usize,
@@ -102,7 +126,13 @@ impl ChunkBuilder {
         bytes.put_slice(&MAGIC);
         bytes.put_u32_le(checkpoint.len() as u32);
         bytes.put_slice(&checkpoint);
-        ChunkBuilder { before: LogPosition::from(&before), after: before, bytes, checkpoint_bytes: checkpoint.len() }
+        ChunkBuilder {
+            before: LogPosition::from(&before),
+            level_before: before.state.level,
+            after: before,
+            bytes,
+            checkpoint_bytes: checkpoint.len(),
+        }
     }
 
     /// Whether the chunk should be written now. As with segments, a large checkpoint raises the size limit, so that
@@ -127,7 +157,27 @@ impl ChunkBuilder {
         let bytes = self.bytes.freeze();
         let file = file_name(self.before.index, &bytes);
         let after = LogPosition::from(&self.after);
-        (ChunkInfo { file, bytes: bytes.len() as u64, before: self.before, after }, bytes)
+        (ChunkInfo { file, bytes: bytes.len() as u64, additions: Vec::new(), before: self.before, after }, bytes)
+    }
+
+    fn frames(&self) -> &[u8] {
+        &self.bytes[MAGIC.len() + 4 + self.checkpoint_bytes..]
+    }
+
+    /// Whether the entries should become an addition to `last`, instead of a chunk of their own.
+    pub fn fits_into(&self, last: &ChunkInfo) -> bool {
+        let bytes_max = CHECKPOINTS_PER_EXTENDED_CHUNK.get() * self.checkpoint_bytes as u64;
+        self.level_before >= FeatureLevel::V0_3
+            && self.before == last.after
+            && !self.frames().is_empty()
+            && last.additions.len() < ADDITIONS_MAX
+            && last.total_bytes() + self.frames().len() as u64 <= bytes_max
+    }
+
+    /// Returns the entries as an addition, and the content of its file.
+    pub fn to_addition(&self) -> (ChunkFile, Bytes) {
+        let frames = Bytes::copy_from_slice(self.frames());
+        (ChunkFile { file: file_name(self.before.index, &frames), bytes: frames.len() as u64 }, frames)
     }
 }
 
@@ -171,33 +221,33 @@ impl ChunkInfo {
     /// # Errors
     /// If the file is missing, is damaged, or cannot be read. The error names the file.
     pub async fn read(&self, target: &Target) -> Result<Chunk, Error> {
-        let file = target.full_name(&self.file);
-        let bytes = target.read(&self.file).await?;
-        let bytes = bytes.ok_or_else(|| Error::Missing { file: file.clone() })?;
-        self.decode(bytes).map_err(|damage| Error::Damaged { file, what: damage.to_string() })
+        let contents = join_all(self.files().map(|(file, _)| target.read(file))).await;
+        let mut chunk = None;
+        for ((file, size), bytes) in self.files().zip(contents) {
+            let damaged = |damage: BadChunk| Error::Damaged { file: target.full_name(file), what: damage.to_string() };
+            let bytes = bytes?.ok_or_else(|| Error::Missing { file: target.full_name(file) })?;
+            let first_index = chunk.as_ref().map_or(self.before.index, |chunk: &Chunk| chunk.after.next_index());
+            check_file(file, size, first_index, &bytes).map_err(damaged)?;
+            match &mut chunk {
+                Some(chunk) => chunk.add_frames(bytes).map_err(damaged)?,
+                None => chunk = Some(Chunk::decode(bytes).map_err(damaged)?),
+            }
+        }
+
+        let chunk = chunk.expect("a chunk has a first file");
+        if LogPosition::from(&chunk.before) != self.before || LogPosition::from(&chunk.after) != self.after {
+            return Err(Error::Damaged {
+                file: target.full_name(&self.file),
+                what: BadChunk::OtherEntries.to_string(),
+            });
+        }
+        Ok(chunk)
     }
+}
 
-    fn decode(&self, mut bytes: Bytes) -> Result<Chunk, BadChunk> {
-        if bytes.len() as u64 != self.bytes {
-            return Err(BadChunk::Size { bytes: bytes.len() as u64, expected: self.bytes });
-        }
-        if file_name(self.before.index, &bytes) != self.file {
-            return Err(BadChunk::Checksum);
-        }
-
-        let body = bytes.strip_prefix(&MAGIC).ok_or(BadChunk::Header)?;
-        bytes.advance(bytes.len() - body.len());
-        let length = bytes.try_get_u32_le().map_err(|_| BadChunk::Header)? as usize;
-        let before = decode_checkpoint(bytes.get(..length).ok_or(BadChunk::Header)?)?;
-        let entries = take_frames(bytes.slice(length..)).map_err(|error| BadChunk::Undecodable(error.to_string()))?;
-
-        let mut after = before.clone();
-        for entry in &entries {
-            apply_next(&mut after, entry)?;
-        }
-        if LogPosition::from(&before) != self.before || LogPosition::from(&after) != self.after {
-            return Err(BadChunk::OtherEntries);
-        }
-        Ok(Chunk { before, entries, after })
+fn check_file(name: &str, expected: u64, first_index: u64, bytes: &[u8]) -> Result<(), BadChunk> {
+    if bytes.len() as u64 != expected {
+        return Err(BadChunk::Size { bytes: bytes.len() as u64, expected });
     }
+    if file_name(first_index, bytes) == name { Ok(()) } else { Err(BadChunk::Checksum) }
 }

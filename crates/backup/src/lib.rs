@@ -9,8 +9,9 @@
 //! 00000000000000004711-9c0ffee5.chunk  the entries from index 4711 on, and the checkpoint before them
 //! ```
 //!
-//! A chunk never changes. The manifest is replaced after each chunk, so an interrupted backup continues where it
-//! stopped. Readers see only the chunks of finished backups.
+//! A file never changes, but a small backup adds its entries to the last chunk as a further file. The manifest is
+//! replaced after each chunk, so an interrupted backup continues where it stopped. Readers see only the chunks of
+//! finished backups.
 
 mod chunk;
 mod error;

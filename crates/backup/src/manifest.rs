@@ -37,11 +37,30 @@ pub struct FinishedBackup {
 pub struct ChunkInfo {
     pub file: String,
     pub bytes: u64,
+    /// From level 7 on: further files of the chunk, which later backups have added.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub additions: Vec<ChunkFile>,
     pub before: LogPosition,
     pub after: LogPosition,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChunkFile {
+    pub file: String,
+    pub bytes: u64,
+}
+
 impl ChunkInfo {
+    /// The name and the size of each file, in order.
+    pub fn files(&self) -> impl Iterator<Item = (&str, u64)> {
+        let additions = self.additions.iter().map(|it| (it.file.as_str(), it.bytes));
+        std::iter::once((self.file.as_str(), self.bytes)).chain(additions)
+    }
+
+    pub fn total_bytes(&self) -> u64 {
+        self.files().map(|(_, bytes)| bytes).fold(0, u64::saturating_add)
+    }
+
     /// Whether the backup lacks entries between this chunk and the `next` one.
     pub fn has_gap_until(&self, next: &ChunkInfo) -> bool {
         self.after.index != next.before.index
@@ -85,8 +104,8 @@ impl Manifest {
             return Err(format!("it has {} chunks, but says that {} are finished", self.chunks.len(), finished.chunks));
         }
         let mut previous = LogPosition::default();
-        for ChunkInfo { file, before, after, .. } in &self.chunks {
-            if file.contains('/') {
+        for chunk @ ChunkInfo { file, before, after, .. } in &self.chunks {
+            if let Some((file, _)) = chunk.files().find(|(file, _)| file.contains('/')) {
                 return Err(format!("the chunk {file:?} is in another directory"));
             }
             for position in [*before, *after] {
@@ -128,13 +147,13 @@ impl Manifest {
             return if sizes.is_empty() { Ok(None) } else { Err(Error::NoManifest { target: target.to_string() }) };
         };
 
-        for chunk in &manifest.chunks {
-            let Some(&size) = sizes.get(&chunk.file) else {
-                return Err(Error::Missing { file: target.full_name(&chunk.file) });
+        for (file, bytes) in manifest.chunks.iter().flat_map(ChunkInfo::files) {
+            let Some(&size) = sizes.get(file) else {
+                return Err(Error::Missing { file: target.full_name(file) });
             };
-            if size != chunk.bytes {
-                let what = format!("it has {size} bytes instead of {}", chunk.bytes);
-                return Err(Error::Damaged { file: target.full_name(&chunk.file), what });
+            if size != bytes {
+                let what = format!("it has {size} bytes instead of {bytes}");
+                return Err(Error::Damaged { file: target.full_name(file), what });
             }
         }
         Ok(Some(manifest))

@@ -334,7 +334,13 @@ mod tests {
             let mut target = Target::directory(Arc::new(SimDisk::new(1)), "/backup".as_ref());
             target.lock().await.unwrap();
             let after = LogPosition { index: 1, records: 1, time_ms: 1_000 + ahead_ms };
-            let chunks = vec![ChunkInfo { file: "0.chunk".into(), bytes: 1, before: LogPosition::default(), after }];
+            let chunks = vec![ChunkInfo {
+                file: "0.chunk".into(),
+                bytes: 1,
+                additions: Vec::new(),
+                before: LogPosition::default(),
+                after,
+            }];
             let finished = Some(FinishedBackup { chunks: 1, time_ms: 1_000 });
             Manifest { cluster_id: String::new(), raft_group: 0, chunks, finished }.write(&mut target).await.unwrap();
             let error = plan(&mut target, Some(RestorePoint::Time(500))).await.err().unwrap().to_string();

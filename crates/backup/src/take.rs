@@ -6,7 +6,7 @@
 use crate::chunk::{ChunkBuilder, decode_checkpoint};
 use crate::error::Error;
 use crate::gaps::{GapTracker, unreported_gaps};
-use crate::manifest::{FinishedBackup, Manifest};
+use crate::manifest::{FinishedBackup, LogPosition, Manifest};
 use crate::offsets::PartitionRange;
 use crate::target::Target;
 use futures_util::StreamExt as _;
@@ -235,9 +235,27 @@ impl<'a> BackupWriter<'a> {
         Ok(())
     }
 
+    /// Adds the unwritten entries to the last chunk, if it is small. That chunk may belong to a finished backup, so the
+    /// next manifest must be that of a finished one, too.
+    async fn extend_last_chunk(&mut self) -> Result<(), Error> {
+        let Some(last) = self.manifest.chunks.last_mut().filter(|last| self.chunk.fits_into(last)) else {
+            return Ok(());
+        };
+        let (addition, bytes) = self.chunk.to_addition();
+        self.target.write(&addition.file, bytes).await?;
+
+        let after = LogPosition::from(&self.chunk.after);
+        self.new_records += after.records - last.after.records;
+        self.new_bytes += addition.bytes;
+        last.additions.push(addition);
+        last.after = after;
+        Ok(())
+    }
+
     /// Writes the last chunk, and marks the backup as finished. It includes all records acknowledged before
     /// `confirmed_ms`. If that is `None`, the backup can be restored, but its recorded time does not advance.
     async fn finish(mut self, confirmed_ms: Option<u64>) -> Result<BackupSummary, Error> {
+        self.extend_last_chunk().await?;
         self.flush_chunk().await?;
         let previous_backup = self.manifest.finished;
         let previous_ms = previous_backup.map_or(self.manifest.end().time_ms, |previous| previous.time_ms);

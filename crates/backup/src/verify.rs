@@ -3,7 +3,7 @@
 use crate::chunk::Chunk;
 use crate::error::Error;
 use crate::gaps::GapTracker;
-use crate::manifest::Manifest;
+use crate::manifest::{ChunkInfo, Manifest};
 use crate::target::Target;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::Append;
@@ -62,7 +62,7 @@ pub async fn verify(target: &mut Target) -> Result<VerifiedBackup, Error> {
         end = chunk.after;
     }
 
-    let bytes = chunks.iter().map(|chunk| chunk.bytes).sum();
+    let bytes = chunks.iter().map(ChunkInfo::total_bytes).sum();
     let (missed_records, _) = contents.gaps.missed();
     Ok(VerifiedBackup {
         cluster_id,

@@ -27,6 +27,7 @@ pub use access::AccessStore;
 pub use broker::Broker;
 pub use cleaner::compaction::{CompactionProblem, CompactionStatus};
 pub use cleaner::erasure::check_erasure_extents;
+pub use cleaner::gathering::GatheringStatus;
 pub use cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 pub use groups::Group;
 pub use seedlog_tier::{TierError, Verification, VerifyDepth};

@@ -1,6 +1,7 @@
 //! [`BrokerStatus`]: what the leader's tasks report about their work.
 
 use crate::cleaner::compaction::CompactionStatus;
+use crate::cleaner::gathering::GatheringStatus;
 use crate::cleaner::held_back::HeldBackSpace;
 use crate::tier::status::TierStatus;
 use seedlog_runtime::{Mutex, watch};
@@ -24,6 +25,7 @@ pub struct BrokerStatus {
     pub(crate) held_back: watch::Sender<Option<HeldBackSpace>>,
     pub(crate) compaction: watch::Sender<CompactionStatus>,
     pub(crate) erasure_obstacle: Mutex<Option<TooFewExtents>>,
+    pub(crate) gathering: Mutex<GatheringStatus>,
     pub(crate) tier: Arc<Mutex<TierStatus>>,
     /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
     pub(crate) waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
@@ -43,6 +45,10 @@ impl BrokerStatus {
     /// Why the erasure that is due cannot begin. `None` on a follower.
     pub fn erasure_obstacle(&self) -> Option<TooFewExtents> {
         *self.erasure_obstacle.lock()
+    }
+
+    pub fn gathering(&self) -> GatheringStatus {
+        *self.gathering.lock()
     }
 
     pub fn tier(&self) -> TierStatus {

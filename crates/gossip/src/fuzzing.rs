@@ -4,7 +4,6 @@ use crate::identity::Identity;
 use crate::keys::{KEY_BYTES, Keys};
 use crate::seal::{DatagramCipher, DatagramRejection, OpenedDatagram};
 use crate::wire::{Packet, foca_header};
-use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::rng::keyed;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -74,7 +73,7 @@ mod tests {
             Packet::Foca(&header),
             Packet::Hello { nonce: 9 },
             Packet::HelloReply { nonce: 9, identity: identity(1, 5) },
-            Packet::NewerIncarnation { node_id: NodeId(1), incarnation: 5 },
+            Packet::NewerIncarnation { node_id: seedlog_runtime::ids::NodeId(1), incarnation: 5 },
             Packet::ResendRequest { number: 3 },
         ];
         for sample in packets.iter().map(Packet::encode) {

@@ -63,7 +63,7 @@ pub use probes::{AppliedUpTo, WrittenEntry};
 pub use purge::PurgedFiles;
 pub use read::{BatchPage, ReadBounds, ReadRequest};
 pub use reader::Reader;
-pub use relocate::{EXTENT_OVERHEAD_BYTES, LiveRange, MERGED_BYTES_MAX, SpaceUsage, TrimmedBytes};
+pub use relocate::{BatchLayout, EXTENT_OVERHEAD_BYTES, LiveRange, MERGED_BYTES_MAX, SpaceUsage, TrimmedBytes};
 pub use repair::offline::{RepairPlan, repair};
 pub use repair::online::{DamagedSegment, RepairedSegment, SegmentCondition, SegmentRepairer};
 pub use repair::scrub::{Scrub, ScrubOutcome};

@@ -30,6 +30,8 @@ const ROW_INTERVAL_BYTES: Threshold = Threshold::new(32 << 10, "dense_relocation
 pub const EXTENT_OVERHEAD_BYTES: u64 = 384;
 /// The size limit for a [`LiveRange`] that absorbs an existing extent. It must fit into a single relocation.
 pub const MERGED_BYTES_MAX: u64 = 64 << 10;
+/// [`Reader::batch_layout`] looks at this many batches.
+const LAYOUT_BATCHES: usize = 64;
 
 /// How [`Reader::bytes_before_offset`] finds the lengths of frames.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,6 +70,13 @@ impl LiveRange {
     pub fn is_reduced_by(&self, relocation: &Relocation) -> bool {
         !(self.merged.start <= relocation.from && relocation.to <= self.merged.end)
     }
+}
+
+/// The average size of a partition's batches, and how far apart they are in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BatchLayout {
+    pub batch_bytes: u64,
+    pub distance_bytes: u64,
 }
 
 /// Caches the approximate byte position of each partition's local start. The estimate in [`PartitionState::kept_bytes`]
@@ -221,6 +230,26 @@ impl Reader {
             oldest_segment_end_index,
             live_ranges: collector.live_ranges,
         })
+    }
+
+    /// The layout of the partition's last batches in the segment where `offset` was appended, according to the index. A
+    /// few batches count as far apart.
+    ///
+    /// # Errors
+    /// If the segment is gone, or cannot be opened.
+    pub fn batch_layout(&self, partition: PartitionId, offset: u64) -> Result<BatchLayout, ReadError> {
+        let segment = self.segments.with_table(|table| self.segment_of_record(table, partition, offset, None))?;
+        let rows = segment.rows_of(partition);
+        let last_rows = &rows[rows.len().saturating_sub(LAYOUT_BATCHES)..];
+        let bytes: u64 = last_rows.iter().filter_map(|row| segment.frame_distance(*row)).sum();
+        let position = |row: u32| segment.index.get(row).position;
+        let distance_bytes = match *last_rows {
+            [first, .., last] if last_rows.len() == LAYOUT_BATCHES => {
+                position(last).saturating_sub(position(first)) / LAYOUT_BATCHES as u64
+            }
+            _ => u64::MAX,
+        };
+        Ok(BatchLayout { batch_bytes: bytes / last_rows.len().max(1) as u64, distance_bytes })
     }
 
     /// Reads the first of `offsets`, which the partition must have: one batch, and further ones up to `bytes_max` bytes

@@ -7,7 +7,6 @@ use crate::monitor::Monitor;
 use crate::node::Node;
 use crate::types::TypeConfig;
 use openraft::ServerState;
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::ForwardToLeader;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::ids::NodeId;
@@ -74,7 +73,7 @@ impl Node {
 
     /// Waits until [`Node::known_leader`] returns something other than `known_leader`, or openraft has ended.
     pub async fn wait_for_leader_change(&self, known_leader: &KnownLeader) {
-        let mut metrics = self.raft().server_metrics();
+        let mut metrics = self.server_metrics().clone();
         while self.known_leader() == *known_leader && metrics.changed().await.is_ok() {}
     }
 
@@ -99,7 +98,7 @@ impl Node {
             return now;
         }
 
-        let mut metrics = self.raft().server_metrics();
+        let mut metrics = self.server_metrics().clone();
         let retry_same_at = clock::now() + self.config().heartbeat;
         let known = async {
             loop {
@@ -131,7 +130,7 @@ impl Node {
 impl Monitor {
     /// Waits until this node has been the leader and another node has taken over.
     pub async fn leadership_moved(&self) {
-        let mut metrics = self.node.raft().server_metrics();
+        let mut metrics = self.node.server_metrics().clone();
         let mut has_led = false;
         loop {
             has_led |= self.node.known_leader() == KnownLeader::ThisNode;

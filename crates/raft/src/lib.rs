@@ -56,6 +56,7 @@ mod read;
 mod readiness;
 mod repair;
 mod rt;
+mod server_metrics;
 mod startup;
 mod state_limits;
 mod stop;

@@ -10,6 +10,7 @@ use crate::process::ProcessState;
 use crate::propose::proposer::Proposer;
 use crate::readiness::ReadinessFlags;
 use crate::repair::tail_lost::TailLostMarker;
+use crate::server_metrics::ServerMetrics;
 use crate::stop::StopReason;
 use crate::storage::applied::ApplyProgress;
 use crate::storage::disk_space::DiskSpace;
@@ -20,7 +21,6 @@ use crate::storage::writer::{WriterQueue, WriterRequest};
 use crate::telemetry::trace_events::TraceEventBuffer;
 use crate::types::TypeConfig;
 use openraft::errors::Fatal;
-use openraft::type_config::alias::WatchReceiverOf;
 use seedlog_log::SegmentRepairer;
 use seedlog_runtime::ids::NodeId;
 use seedlog_runtime::{FairPermit, ResourceOwner, clock, select, supervisor, watch};
@@ -32,8 +32,6 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-
-pub(crate) type ServerMetrics = WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
 
 /// How long a shutdown waits for the open produce calls.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);

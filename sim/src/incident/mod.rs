@@ -8,6 +8,7 @@ mod migration;
 mod mirror_gap;
 mod narrow_races;
 mod paused_node;
+mod quiet_topic;
 mod restore;
 mod slow_nodes;
 mod tiering;
@@ -104,6 +105,13 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
             plan.network.latency_ms_min = 20;
             plan.network.latency_ms_max = 25;
         }
+        IncidentKind::QuietTopic => {
+            plan.nodes = if rng.random_bool(0.7) { 1 } else { 3 };
+            plan.config.segment_bytes_max = 1 << 20;
+            plan.config.reserve_bytes = 2 << 20;
+            plan.config.in_flight_bytes_max = 1 << 20;
+            plan.limits.extents = quiet_topic::EXTENTS_MAX;
+        }
         IncidentKind::BusyTable | IncidentKind::MirrorGap => {
             plan.nodes = 1;
             plan.config.segment_bytes_max = 1 << 20;
@@ -134,6 +142,7 @@ async fn play(kind: IncidentKind, mut context: IncidentContext) -> ScriptResult 
         IncidentKind::SlowReplacement => slow_nodes::slow_replacement(context).boxed(),
         IncidentKind::SlowSnapshots => slow_nodes::slow_snapshots(context).boxed(),
         IncidentKind::BusyTable => busy_table::play(context).boxed(),
+        IncidentKind::QuietTopic => quiet_topic::play(context).boxed(),
         IncidentKind::MirrorGap => mirror_gap::play(context).boxed(),
         IncidentKind::SharedTier => tiering::shared::play(context).boxed(),
         IncidentKind::MovedTier => tiering::bucket::moved(context).boxed(),

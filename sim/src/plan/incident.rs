@@ -32,6 +32,8 @@ pub enum IncidentKind {
     Restore,
     /// Nodes leave or die, and nothing replaces them.
     LostNodes,
+    /// Quiet partitions are gathered beside a busy one, until the disk or the extents become scarce.
+    QuietTopic,
     /// A Kafka cluster is copied and cut over. Only plans with a mirror draw this.
     Migration,
     /// A seedlog cluster is copied and cut over. Only plans with a mirror draw this.
@@ -65,6 +67,7 @@ impl Incident {
             MirrorGap,
             Restore,
             LostNodes,
+            QuietTopic,
         ];
         Incident { kind: kinds[(turn % kinds.len() as u64) as usize], seed: seed as u32 }
     }

@@ -181,7 +181,7 @@ impl Tiering {
         let world = &context.world;
         let works_ns = world.lock().model.bucket_works_since_ns.unwrap_or(0);
         clock::sleep(Duration::from_nanos(works_ns.saturating_sub(now_ns()))).await;
-        // Each read ends with its small object, so these delays would add up to minutes in the last reads.
+        // Each read ends with its small object, so this delay would add up to minutes in the last reads.
         #[cfg(madsim)]
         seedlog_runtime::sim::set_buggify("late_read", 0.0);
         if !self.evicts_all {

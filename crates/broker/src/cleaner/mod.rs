@@ -2,17 +2,20 @@
 //!
 //! `relocation.rs` moves live records out of old segments, and `compaction/` removes overwritten records. The two
 //! alternate in one task, because a compaction entry makes the state machine refuse any relocation of the same
-//! partition that is in progress. `erasure.rs` makes relocation remove deleted records by a deadline.
+//! partition that is in progress. `erasure.rs` makes relocation remove deleted records by a deadline. When there is
+//! nothing to free, `gathering.rs` relocates quiet partitions so that they replay fast.
 
 pub(crate) mod compaction;
 pub(crate) mod entry_size;
 pub(crate) mod erasure;
+pub(crate) mod gathering;
 pub(crate) mod held_back;
 mod propose;
 pub(crate) mod relocation;
 
 use crate::cleaner::compaction::Compactor;
 use crate::cleaner::erasure::ErasureScheduler;
+use crate::cleaner::gathering::Gatherer;
 use crate::cleaner::relocation::{RelocationOutcome, Relocator};
 use crate::status::BrokerStatus;
 use seedlog_raft::{AppliedSummary, KnownLeader, Node};
@@ -25,6 +28,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
     let mut relocator = Relocator::new(node.clone());
     let mut compactor = Compactor::new(node.clone(), status.clone());
     let mut erasure = ErasureScheduler::new(node.clone(), status.clone());
+    let mut gatherer = Gatherer::new(node.clone(), status.clone());
     let has_work = |applied: &AppliedSummary| applied.kept_records > 0 || applied.has_pending_erasure;
 
     loop {
@@ -35,6 +39,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
             relocator.forget_live_bytes();
             compactor.reset();
             erasure.forget_obstacle();
+            gatherer.reset();
         } else {
             if let Err(error) = erasure.check(&mut compactor).await {
                 tracing::debug!(%error, "cannot begin or end an erasure now; trying again");
@@ -42,6 +47,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
             if take_turns(&node, &status, &mut relocator, &mut compactor).await {
                 continue;
             }
+            gatherer.step().await;
         }
 
         if !has_work(&node.progress().now()) {
@@ -52,7 +58,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>) {
         }
         select! {
             _ = freed.changed() => {}
-            () = clock::sleep(node.config().retention_check) => {}
+            () = clock::sleep(gatherer.pause()) => {}
         }
     }
 }

@@ -17,6 +17,8 @@ mod input;
 mod payloads;
 mod size_bound;
 
+pub(super) use payloads::state_after;
+
 use crate::cleaner::compaction::{Compactor, DirtyBacklog};
 use crate::cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 use crate::cleaner::propose::propose_all;

@@ -77,7 +77,7 @@ pub async fn run(node: Node, status: Arc<BrokerStatus>, requests: Arc<Mutex<mpsc
     loop {
         let is_idle = running.as_ref().is_none_or(|running| running.coordinator.is_idle());
         let tick = async {
-            node.progress().wait_for(|applied| applied.has_groups || !is_idle).await;
+            node.progress().sleep_until(move |applied| applied.has_groups || !is_idle).await;
             clock::sleep_until(tick_at).await;
         };
 

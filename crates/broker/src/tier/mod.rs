@@ -141,7 +141,7 @@ struct TierTask {
 impl TierTask {
     /// Keeps the status of this node's access up to date, and frees the memory of idle objects.
     async fn probe_repeatedly(self) {
-        self.node.progress().wait_for(|applied| applied.has_tier_folder).await;
+        self.node.progress().sleep_until(|applied| applied.has_tier_folder).await;
         let probing = async {
             loop {
                 let access = self.tier.check_access(&self.node).await;
@@ -161,7 +161,7 @@ impl TierTask {
 
     /// Returns when this node leads a cluster that has a folder.
     async fn wait_until_leader(&self) {
-        self.node.progress().wait_for(|applied| applied.has_tier_folder).await;
+        self.node.progress().sleep_until(|applied| applied.has_tier_folder).await;
         while !self.leads() {
             self.tier.status.lock().forget(self.duty);
             self.pause().await;

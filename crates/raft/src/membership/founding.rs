@@ -6,7 +6,6 @@
 //! those of a restore or a recovery, never raise the level.
 
 use crate::node::Node;
-use openraft::async_runtime::WatchReceiver as _;
 use seedlog_state::{Command, FeatureLevel, Outcome};
 
 impl Node {

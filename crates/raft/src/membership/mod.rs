@@ -26,7 +26,6 @@ use crate::node::Node;
 use crate::types;
 use catch_up::CatchUpThreshold;
 use lagging::AwaitedMember;
-use openraft::async_runtime::WatchReceiver as _;
 use ref_cast::{RefCastCustom, ref_cast_custom};
 use seedlog_runtime::watch;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};

@@ -7,7 +7,6 @@ use crate::error::ChangeError;
 use crate::membership::Membership;
 use crate::monitor::status::{Member, Status};
 use crate::peer::status_reason;
-use openraft::async_runtime::WatchReceiver as _;
 use seedlog_runtime::clock;
 use seedlog_runtime::ids::NodeId;
 use std::cmp::Reverse;
@@ -38,7 +37,7 @@ impl Membership {
         let triggered = self.node.raft().trigger().transfer_leader(to).await;
         triggered.map_err(|fatal| ChangeError::Stopped(self.node.stopped_by(&fatal)))?;
 
-        let mut metrics_watch = self.node.raft().server_metrics();
+        let mut metrics_watch = self.node.server_metrics().clone();
         // If the target does not take over in time, this node campaigns, too, and may win.
         let next_leader = async {
             loop {

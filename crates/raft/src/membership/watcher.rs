@@ -2,10 +2,10 @@
 //! progress.
 
 use crate::membership::Membership;
+use crate::server_metrics::ServerMetrics;
 use crate::stop::StopReason;
 use crate::types::{self, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, RaftMetrics};
 use seedlog_runtime::ids::NodeId;
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// A subscription to changes of the cluster, as seen by this node.
 pub struct ClusterWatcher {
     /// Changes rarely, for example with the leader or the membership.
-    server_metrics: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    server_metrics: ServerMetrics,
     /// Changes with every entry.
     full_metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
 }
@@ -25,7 +25,7 @@ pub struct ClusterWatcher {
 impl Membership {
     /// Reports the changes from now on.
     pub fn changes(&self) -> ClusterWatcher {
-        ClusterWatcher { server_metrics: self.node.raft().server_metrics(), full_metrics: self.node.raft().metrics() }
+        ClusterWatcher { server_metrics: self.node.server_metrics().clone(), full_metrics: self.node.raft().metrics() }
     }
 
     /// The other members that have not responded to this leader for longer than `silence_min`. Leaves out members that
@@ -43,7 +43,7 @@ impl Membership {
     /// # Errors
     /// If the node stops first.
     pub async fn wait_until_committed_member(&self) -> Result<(), StopReason> {
-        let mut server_metrics = self.node.raft().server_metrics();
+        let mut server_metrics = self.node.server_metrics().clone();
         while !self.is_committed_member() {
             // The membership may be committed and not applied yet.
             let committed =

@@ -3,7 +3,6 @@
 
 use crate::monitor::Monitor;
 use crate::node::Node;
-use openraft::async_runtime::WatchReceiver as _;
 use seedlog_runtime::clock;
 use std::sync::atomic::{AtomicBool, Ordering};
 

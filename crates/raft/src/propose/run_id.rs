@@ -14,7 +14,7 @@ use seedlog_state::Command;
 /// Retries until it is applied.
 pub(crate) async fn begin(node: Node) {
     let run_id = seedlog_runtime::rng("run id").next_u64();
-    let mut metrics = node.raft().server_metrics();
+    let mut metrics = node.server_metrics().clone();
     loop {
         while node.known_leader() != KnownLeader::ThisNode {
             if metrics.changed().await.is_err() {

@@ -11,7 +11,6 @@
 use super::restored::RestoredFile;
 use crate::membership::Membership;
 use crate::node::Node;
-use openraft::async_runtime::WatchReceiver as _;
 use seedlog_runtime::blocking;
 use std::sync::atomic::Ordering;
 

@@ -98,7 +98,7 @@ impl Monitor {
     /// Returns when the node is not ready, or has stopped.
     pub async fn unready(&self) {
         // The other metrics change with every record.
-        let mut server_metrics = self.node.raft().server_metrics();
+        let mut server_metrics = self.node.server_metrics().clone();
         while self.is_ready() {
             select! {
                 _ = self.node.stopped() => return,

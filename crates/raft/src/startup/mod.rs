@@ -20,6 +20,7 @@ use crate::repair::startup::{LogOpener, RecoveredStorage};
 use crate::repair::tail_lost::TailLostMarker;
 use crate::repair::{scrub, tail_recovery};
 use crate::rt::NODE_STOP;
+use crate::server_metrics::{ChangeRelay, ServerMetrics};
 use crate::startup::elections::{StoredRaftState, begin_elections};
 use crate::startup::storage::{StorageHandles, log_opener};
 use crate::stop::{StopReason, StopSignal};
@@ -99,11 +100,15 @@ impl Node {
             warn_of_a_slow_disk(&sync_latency);
         }
 
-        stop.spawn_essential("raft watcher", supervise(raft.clone(), stop.clone(), storage.log.shared().clone()));
+        let (server_metrics, relay) = ServerMetrics::new(raft.server_metrics());
+        stop.spawn_essential(
+            "raft watcher",
+            supervise(raft.clone(), relay, stop.clone(), storage.log.shared().clone()),
+        );
 
         let (ended_calls, traced_calls) = EndedCallQueue::new(config.tracer.clone());
         let process = new_process(config, &opener.context, &storage, stop, sync_latency, ended_calls);
-        let group = new_raft_group(process, raft, storage, &opener, &stored, repaired);
+        let group = new_raft_group(process, raft, server_metrics, storage, &opener, &stored, repaired);
         let node = Node {
             group: Arc::new(group),
             request_received_at: None,
@@ -174,13 +179,13 @@ fn new_process(
 fn new_raft_group(
     process: ProcessState,
     raft: Raft,
+    server_metrics: ServerMetrics,
     storage: StorageHandles,
     opener: &LogOpener,
     stored: &StoredRaftState,
     repaired: Option<usize>,
 ) -> RaftGroup {
     let config = &process.config;
-    let server_metrics = raft.server_metrics();
     RaftGroup {
         server_metrics: server_metrics.clone(),
         raft,
@@ -243,28 +248,28 @@ async fn newest_membership(raft: &Raft) -> Result<Membership, StartError> {
 }
 
 /// Stops the node when openraft ends, and openraft when the node stops. Meanwhile, counts the leader changes.
-async fn supervise(raft: Raft, stop: StopSignal, shared: Arc<SharedLog>) {
-    // This channel closes when openraft ends. The full metrics would also close, but they change with every record.
-    let mut server_metrics = raft.server_metrics();
+async fn supervise(raft: Raft, mut relay: ChangeRelay, stop: StopSignal, shared: Arc<SharedLog>) {
     let mut last_leader = None;
     loop {
-        let leader = server_metrics.borrow_watched().current_leader;
+        let changed = select! {
+            _ = stop.stopped() => break,
+            changed = relay.relay_next() => changed,
+        };
+        let Ok(metrics) = changed else {
+            match raft.metrics().borrow_watched().running_state.clone().map_err(|fatal| stop_reason_of(&fatal)) {
+                Err(StopReason::Shutdown) => stop.shutdown(),
+                Err(StopReason::Failed(reason)) => stop.fail(reason),
+                Ok(()) => stop.fail("Raft ended without a reason"),
+            }
+            break;
+        };
+
+        let leader = metrics.current_leader;
         if leader.is_some() && leader != last_leader {
             if last_leader.is_some() {
                 shared.write_metrics.record_leader_change();
             }
             last_leader = leader;
-        }
-
-        select! {
-            _ = stop.stopped() => break,
-            changed = server_metrics.changed() => if changed.is_err() {
-                match raft.metrics().borrow_watched().running_state.clone().map_err(|fatal| stop_reason_of(&fatal)) {
-                    Err(StopReason::Shutdown) => stop.shutdown(),
-                    Err(StopReason::Failed(reason)) => stop.fail(reason),
-                    Ok(()) => stop.fail("Raft ended without a reason"),
-                }
-            },
         }
     }
     // An error here adds nothing: `stop` already has the first reason.

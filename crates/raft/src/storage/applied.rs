@@ -1,13 +1,14 @@
 //! How far this node has applied the log. Readers wait here for new records.
 
 use super::partition_watch::{PartitionWatch, PartitionWatchers};
-use seedlog_runtime::watch;
+use seedlog_runtime::{Mutex, watch};
 use seedlog_state::FeatureLevel;
 use seedlog_state::access::Access;
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::EntryId;
 use seedlog_state::topics::PartitionId;
 use std::sync::Arc;
+use tokio::sync::oneshot;
 
 /// A summary of the applied state that is cheap to copy and can be read without locking the state. See
 /// [`seedlog_state::State`] for the meaning of the fields.
@@ -56,11 +57,19 @@ impl AppliedSummary {
     }
 }
 
+/// A task in [`ApplyProgress::sleep_until`].
+struct SleepingTask {
+    condition: Box<dyn Fn(&AppliedSummary) -> bool + Send>,
+    /// The task wakes when this is dropped.
+    alarm: oneshot::Sender<()>,
+}
+
 /// The state machine publishes its progress here, and all other tasks watch it.
 #[derive(Clone)]
 pub struct ApplyProgress {
     sender: Arc<watch::Sender<AppliedSummary>>,
     waiting: Arc<PartitionWatchers>,
+    sleeping: Arc<Mutex<Vec<SleepingTask>>>,
     /// Changes seldom, so that each connection of a user can watch it.
     access: watch::Sender<Arc<Access>>,
 }
@@ -70,6 +79,7 @@ impl ApplyProgress {
         ApplyProgress {
             sender: Arc::new(watch::channel(applied).0),
             waiting: Arc::default(),
+            sleeping: Arc::default(),
             access: Default::default(),
         }
     }
@@ -85,6 +95,7 @@ impl ApplyProgress {
         );
         let has_deleted = before.deleted_end != applied.deleted_end;
         self.sender.send(applied);
+        self.sleeping.lock().retain(|task| !(task.condition)(&applied));
         if has_deleted {
             self.waiting.wake_all();
         } else {
@@ -125,5 +136,20 @@ impl ApplyProgress {
         let mut applied = self.sender.subscribe();
         let found = applied.wait_for(|applied| condition(applied)).await.map(|applied| *applied);
         found.expect("self keeps the channel open")
+    }
+
+    /// Like [`ApplyProgress::wait_for`], for a background task that may wait through many entries. The state machine
+    /// checks the condition, so that these entries do not wake a thread.
+    pub async fn sleep_until(&self, condition: impl Fn(&AppliedSummary) -> bool + Send + 'static) {
+        let (alarm, woken) = oneshot::channel();
+        {
+            let mut sleeping = self.sleeping.lock();
+            if condition(&self.now()) {
+                return;
+            }
+            sleeping.retain(|task| !task.alarm.is_closed());
+            sleeping.push(SleepingTask { condition: Box::new(condition), alarm });
+        }
+        _ = woken.await;
     }
 }

@@ -7,6 +7,7 @@ use crate::storage::state_machine::CurrentSnapshot;
 use crate::types;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::storage::RaftLogStorage as _;
+use seedlog_log::Reader;
 use seedlog_runtime::{clock, select};
 use seedlog_state::entry::EntryId;
 
@@ -20,12 +21,6 @@ const FOLLOWER_HEARTBEATS_MAX: u32 = 4;
 pub async fn run(node: Node, snapshot: CurrentSnapshot) {
     let raft = node.raft();
     let store = node.log_store();
-    let config = &node.config().log;
-    // The newest segment may take all the space of a small disk. Only a closed segment can go.
-    let is_worth_closing = |applied: &AppliedSummary| {
-        applied.local_records == 0
-            && store.reader().active_bytes() >= config.worth_freeing_bytes(store.reader().checkpoint_bytes())
-    };
 
     let mut freed_end = 0;
     let mut checked_index = 0;
@@ -34,15 +29,17 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
     loop {
         // A segment also becomes unnecessary without a trim: it closes, and has only trimmed records and refused
         // batches.
-        let has_work = |applied: &AppliedSummary| {
+        let reader = store.reader().clone();
+        let config = node.config().log.clone();
+        let has_work = move |applied: &AppliedSummary| {
             let can_purge = |last: EntryId| {
                 last.index > checked_index
-                    && (is_worth_closing(applied) || store.reader().last_boundary(last.index) > boundary)
+                    && (is_worth_closing(applied, &reader, &config) || reader.last_boundary(last.index) > boundary)
             };
             applied.freeing_end() > freed_end || applied.last.is_some_and(can_purge)
         };
         select! {
-            _ = node.progress().wait_for(has_work) => {}
+            () = node.progress().sleep_until(has_work) => {}
             () = clock::sleep(node.config().retention_check), if is_postponed => {}
         }
 
@@ -60,7 +57,7 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
             () = store.wait_until_durable(index) => {}
             () = ended => return,
         }
-        if is_worth_closing(&applied) {
+        if is_worth_closing(&applied, store.reader(), &node.config().log) {
             store.close_segment(index).await;
         }
         boundary = store.reader().last_boundary(index);
@@ -87,6 +84,11 @@ pub async fn run(node: Node, snapshot: CurrentSnapshot) {
         checked_index = index;
         node.group.freed.send(freed_end);
     }
+}
+
+/// The newest segment may take all the space of a small disk. Only a closed segment can go.
+fn is_worth_closing(applied: &AppliedSummary, reader: &Reader, config: &seedlog_log::Config) -> bool {
+    applied.local_records == 0 && reader.active_bytes() >= config.worth_freeing_bytes(reader.checkpoint_bytes())
 }
 
 /// Whether to postpone purging the entries before `first_index`, because a lagging member needs them and the disk has

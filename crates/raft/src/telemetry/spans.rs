@@ -15,7 +15,6 @@ use super::ended_calls::EndedCall;
 use super::trace_events::{TraceEvent, TraceEventKind};
 use crate::error::ProposeError;
 use crate::node::Node;
-use openraft::async_runtime::WatchReceiver as _;
 use seedlog_api::raft_v1 as v1;
 use seedlog_runtime::clock::{self, Instant, WallClock};
 use seedlog_runtime::ids::NodeId;

@@ -30,9 +30,14 @@ pub fn add(page: &mut MetricsPage, node: &Monitor, broker: &BrokerStatus, disk: 
     page.bytes("held_back", help, broker.held_back().map_or(0, |held| held.dead_bytes));
 
     let (relocated_bytes, extents) = node.relocated();
-    let help = "Bytes of live records that were rewritten so that old segments could be deleted";
+    let help = "Bytes of live records that were rewritten, to delete old segments or to gather a quiet partition";
     page.counter("relocated_bytes", help, relocated_bytes);
     page.gauge("extents", "Ranges of relocated records. Relocation stops when they reach their limit", extents as u64);
+    let gathering = broker.gathering();
+    let help = "Bytes of quiet partitions that this node has relocated as the leader, so that they replay fast";
+    page.counter("gathered_bytes", help, gathering.gathered_bytes);
+    let help = "On the leader: quiet partitions that wait to be gathered";
+    page.gauge("gathering_due_partitions", help, gathering.due_partitions as u64);
 
     let help = "Memory used by requests in progress and their unwritten records. At the limit, new requests wait";
     page.bytes("in_flight", help, node.in_flight_bytes() as u64);

@@ -44,7 +44,7 @@ const FROM_THE_START_ON: [(&str, &str); 27] = [
     ("seedlog_scrub_passes", "counter"),
     ("seedlog_scrub_damaged_segments", "counter"),
 ];
-const WITH_A_LOG: [(&str, &str); 76] = [
+const WITH_A_LOG: [(&str, &str); 78] = [
     ("seedlog_tier_evicted_bytes", "gauge"),
     ("seedlog_tier_backlog_bytes", "gauge"),
     ("seedlog_tier_unavailable", "gauge"),
@@ -70,6 +70,8 @@ const WITH_A_LOG: [(&str, &str); 76] = [
     ("seedlog_held_back_bytes", "gauge"),
     ("seedlog_relocated_bytes", "counter"),
     ("seedlog_extents", "gauge"),
+    ("seedlog_gathered_bytes", "counter"),
+    ("seedlog_gathering_due_partitions", "gauge"),
     ("seedlog_limit_used", "gauge"),
     ("seedlog_limit_max", "gauge"),
     ("seedlog_throttled_requests", "counter"),

@@ -127,7 +127,7 @@ pub(super) fn build_payloads(
 }
 
 /// The state after `relocation`. `None` if the state machine would refuse it, or if it adds extents beyond the limit.
-fn state_after(state: &State, relocation: &Relocation, extents_max: usize) -> Option<State> {
+pub(crate) fn state_after(state: &State, relocation: &Relocation, extents_max: usize) -> Option<State> {
     let mut after = state.clone();
     let outcome = after.dry_run(Command::Relocate(relocation.clone()));
     let fits = after.topics.extent_count() <= extents_max.max(state.topics.extent_count());

@@ -20,13 +20,19 @@ use std::io::{self, Write as _};
 
 /// The most matches in one step.
 const STEP_MATCHES_MAX: u64 = 10_000;
+/// A step merges its partitions by time, and discards the matches that its response has no room for. So after this many
+/// matches, the search continues with [`MERGED_PARTITIONS_MAX`] partitions at a time.
+const MERGED_MATCHES_MAX: u64 = 1_000;
+const MERGED_PARTITIONS_MAX: usize = 32;
 const PROGRESS_TEMPLATE: &str = "{bar:30} {human_pos}/{human_len} offsets searched, {msg} found";
 
 struct TopicSearch {
     client: TopicClient,
     addr: String,
-    /// The next step. Its ranges are what is left to search.
+    /// The conditions, without ranges.
     request: SearchRequest,
+    /// What is left to search.
+    ranges: Vec<SearchRange>,
     partitions: u64,
     /// The total number of offsets to search. It can grow if the topic is compacted during the search.
     offsets: u64,
@@ -101,24 +107,21 @@ impl TopicSearch {
         }
 
         let mut offsets = 0;
+        let mut ranges = Vec::new();
         for chosen in partition_starts(&client, &addr, &topic, args.partition, args.from, now_ms).await? {
             let readable = chosen.offsets()?;
             let end = readable.end.min(end_offset.unwrap_or(u64::MAX));
             let first_offset = readable.start.max(chosen.partition.first_offset).min(end);
             offsets += end - first_offset;
-            request.ranges.push(SearchRange {
-                partition: chosen.number,
-                first_offset,
-                end_offset,
-                ..SearchRange::default()
-            });
+            ranges.push(SearchRange { partition: chosen.number, first_offset, end_offset, ..SearchRange::default() });
         }
 
-        let partitions = request.ranges.len() as u64;
+        let partitions = ranges.len() as u64;
         Ok(TopicSearch {
             client,
             addr,
             request,
+            ranges,
             partitions,
             offsets,
             searched_offsets: 0,
@@ -147,15 +150,17 @@ impl TopicSearch {
     ) -> Result<(), Failure> {
         let mut bar = None;
         let mut buffer = Vec::new();
-        while !self.request.ranges.is_empty() {
+        while !self.ranges.is_empty() {
             if quota.is_exhausted() {
                 return Ok(());
             }
             let new_bar = || progress::bar(Some(self.offsets), PROGRESS_TEMPLATE).with_message(self.found.to_string());
             bar.get_or_insert_with(new_bar).set_position(self.searched_offsets);
 
-            self.request.max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
-            let step = self.client.search(self.request.clone()).await;
+            let max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
+            let ranges_max = if self.found < MERGED_MATCHES_MAX { usize::MAX } else { MERGED_PARTITIONS_MAX };
+            let ranges = self.ranges.drain(..ranges_max.min(self.ranges.len())).collect();
+            let step = self.client.search(SearchRequest { max_records, ranges, ..self.request.clone() }).await;
             let mut step = step.map_err(|error| Failure::call(&self.addr, error))?;
             self.advance(&mut step)?;
             if step.records.is_empty() {
@@ -194,8 +199,8 @@ impl TopicSearch {
         if self.decode_error.is_empty() {
             self.decode_error.clone_from(&step.decode_error);
         }
-        self.offsets = self.searched_offsets + offset_count(&step.remaining);
-        self.request.ranges = std::mem::take(&mut step.remaining);
+        self.ranges.splice(..0, step.remaining.drain(..));
+        self.offsets = self.searched_offsets + offset_count(&self.ranges);
         Ok(())
     }
 

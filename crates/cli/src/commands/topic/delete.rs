@@ -8,8 +8,12 @@ use crate::failure::{Exit, Failure};
 use crate::output::question::{confirm, confirm_current};
 use crate::output::{self, Output, counted};
 use clap::Args;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use seedlog_client::{DEFAULT_TOPIC, Partition, Topic};
 use serde_json::json;
+
+/// Concurrent trims share their syncs.
+const TRIMS_IN_FLIGHT_MAX: usize = 64;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -115,13 +119,14 @@ pub async fn empty(args: EmptyArgs, format: Output) -> Exit {
 
     // Trim to the end offsets from before the prompt, so that records appended since then are kept.
     let filled = numbered_partitions(&topic).filter(|(_, it)| it.first_offset < it.next_offset);
-    for (emptied, (number, partition)) in filled.enumerate() {
-        if let Err(error) = client.partition(number).trim(partition.next_offset).await {
-            if emptied > 0 {
-                eprintln!("seedlog: only the partitions before partition {number} were emptied");
-            }
-            return Err(Failure::change(&addr, error));
+    let client = &client;
+    let trims = filled.map(|(number, it)| async move { client.partition(number).trim(it.next_offset).await });
+    let trimmed = stream::iter(trims).buffer_unordered(TRIMS_IN_FLIGHT_MAX).try_for_each(async |_| Ok(())).await;
+    if let Err(error) = trimmed {
+        if topic.partitions.len() > 1 {
+            eprintln!("seedlog: some partitions may have been emptied; `seedlog topic describe` shows which");
         }
+        return Err(Failure::change(&addr, error));
     }
 
     let first_offsets: Vec<u64> = topic.partitions.iter().map(|partition| partition.next_offset).collect();

@@ -178,3 +178,33 @@ fn a_time_in_a_gap_is_refused_if_more_than_a_trim_has_happened_there() {
         assert_eq!((output.status.success(), is_refused), (is_restored, !is_restored), "{line}: {output:?}");
     }
 }
+
+#[test]
+fn small_backups_do_not_repeat_the_state_and_each_of_their_files_is_checked() {
+    let node = Node::start_with(&[]);
+    let scratch = Scratch::new();
+    let target = scratch.path("backup");
+    must(&["topic", "create", "wide", "--partitions", "1000", "--addr", &node.rpc], b"");
+    backup(&target, &node.rpc);
+    let added_bytes = |value: &str| {
+        must(&["produce", "-m", value, "--addr", &node.rpc], b"");
+        let added = backup(&target, &node.rpc);
+        assert_eq!(added["new_records"], 1);
+        added["new_bytes"].as_u64().unwrap()
+    };
+    let [with_state, second, third] = ["a", "b", "c"].map(added_bytes);
+    assert!(10 * (second + third) < with_state, "{with_state}, {second}, {third}");
+
+    let restored = scratch.path("restored");
+    must(&["backup", "restore", &target, &restored], b"");
+    let copy = start(&restored);
+    assert_eq!(must(&["consume", "--addr", &copy.rpc], b""), b"a\nb\nc\n");
+
+    let (addition, _) = &chunks(&target)[2];
+    let mut bytes = std::fs::read(addition).unwrap();
+    bytes[20] ^= 1;
+    std::fs::write(addition, bytes).unwrap();
+    assert!(refused(&["backup", "verify", &target]).contains(addition.to_str().unwrap()));
+    std::fs::remove_file(addition).unwrap();
+    assert!(refused(&["backup", "create", &target, "--addr", &node.rpc]).contains(addition.to_str().unwrap()));
+}

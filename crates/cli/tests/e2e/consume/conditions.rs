@@ -65,3 +65,21 @@ fn a_time_range_has_the_same_records_with_and_without_a_search() {
         user.fails(&format!("consume --until 1700000000{search}"), 2, "--until @1700000000");
     }
 }
+
+#[test]
+fn a_search_with_many_matches_in_many_partitions_prints_each_once_and_an_emptied_topic_has_none() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create t --partitions 100");
+    let values: Vec<String> = (0..12_000).map(|number| format!("match {number:0200}")).collect();
+    let line = |(number, value)| format!("{{\"partition\":{},\"value_text\":\"{value}\"}}\n", number % 100);
+    user.write("f", (0..).zip(&values).map(line).collect::<String>());
+    user.must("produce -t t --json f");
+
+    let mut found: Vec<String> = user.must("consume t --search match").lines().map(str::to_owned).collect();
+    found.sort();
+    assert!(found == values, "{} matches", found.len());
+
+    user.must("topic empty t --yes");
+    assert_eq!(user.must("consume t --search match"), "");
+}
