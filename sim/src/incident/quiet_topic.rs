@@ -13,8 +13,8 @@ pub const EXTENTS_MAX: usize = 8;
 const QUIET_BYTES: usize = 2 << 10;
 /// About 64 KiB, from which a partition is due.
 const WAITING_RECORDS_MAX: u64 = 32;
-const BUSY_BYTES: usize = 40 << 10;
-const BUSY_PER_QUIET_RECORD: usize = 2;
+const BUSY_BYTES: usize = 16_000;
+const BUSY_PER_QUIET_RECORD: usize = 5;
 /// Several steps of gathering.
 const CALM: Duration = Duration::from_secs(5);
 
@@ -26,7 +26,7 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
     let topics = || leader.node().applied().state.topics.clone();
     let records = context.rng.random_range(70..90);
 
-    context.world.event("one quiet partition is written beside a busy one");
+    context.world.event("topic quiet is written between the batches of a busy one");
     write(&busy, &quiet, 0, records).await?;
     let waiting_records = || {
         let topics = topics();
@@ -54,7 +54,7 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
         sleep(CALM).await;
         expect_eq("the gathered bytes on a disk that is half full", gathered_bytes(), settled_bytes)?;
     } else {
-        context.world.event("more quiet partitions are written than gathering has extents for");
+        context.world.event("topic quiet is written to more partitions than gathering has extents for");
         for partition in 1..3 {
             write(&busy, &quiet, partition, WAITING_RECORDS_MAX + 8).await?;
         }

@@ -4,7 +4,6 @@ use super::{BatchPage, ReadRequest};
 use crate::error::ReadError;
 use crate::segment::format::Frame;
 use crate::stored_batch::StoredBatch;
-use bytes::Bytes;
 use seedlog_runtime::buggify::Threshold;
 use seedlog_state::cleaner::PartitionLocation;
 use std::ops::Range;
@@ -104,18 +103,6 @@ impl<'a> Cursor<'a> {
     /// Whether the cursor has advanced or failed.
     pub fn has_result(&self) -> bool {
         self.next_offset > self.request.offsets.start || matches!(self.status, CursorStatus::Failed(_))
-    }
-
-    pub fn has_skipped(&self) -> bool {
-        self.skipped_bytes > 0
-    }
-
-    /// Gives each batch memory of its own.
-    pub fn copy_batches(&mut self) {
-        for KeptFrame { frame, stored } in &mut self.kept {
-            frame.payload = Bytes::copy_from_slice(&frame.payload);
-            *stored = StoredBatch::from_frame(frame);
-        }
     }
 
     pub fn finish(&mut self) {

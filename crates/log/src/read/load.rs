@@ -18,7 +18,7 @@ const PREFETCH_GAP_BYTES_MAX: u64 = 32 << 10;
 const READ_GAP_BYTES_MAX: u64 = 2 << 10;
 /// One system call reads at most this many frames, so that they stay in the processor's cache.
 const READ_FRAMES_MAX: usize = 64;
-/// A frame of this size is read into memory of its own. Smaller ones are read together.
+/// A frame of this size is read into memory of its own. Smaller ones are copied out of a shared buffer.
 const LARGE_FRAME_BYTES: usize = 8 << 10;
 /// A round loads about this many bytes of frames that are longer than planned, such as the last one of a segment. The
 /// others are read one at a time, within the limits of the read.
@@ -67,10 +67,10 @@ impl PlannedFrame {
 
     /// Decodes the frame from `bytes`, which begin at its position. A longer frame is read again, and added to
     /// `unplanned_bytes`.
-    fn decode(&self, segment: &Segment, bytes: &Bytes, is_dense: bool, unplanned_bytes: &mut usize) -> Option<Frame> {
+    fn decode(&self, segment: &Segment, bytes: &Bytes, unplanned_bytes: &mut usize) -> Option<Frame> {
         let frame = match Frame::decode(bytes, segment.salt, self.position) {
-            Ok(frame) if is_dense => frame,
-            // The copy does not keep the gaps in memory while a slow client receives it.
+            Ok(frame) if self.is_large() => frame,
+            // The copy does not keep the neighbours in memory while a slow client receives it.
             Ok(Frame { header, payload }) => Frame { header, payload: Bytes::copy_from_slice(&payload) },
             Err(FrameFault::Short(length)) if *unplanned_bytes < UNPLANNED_BYTES_MAX => {
                 *unplanned_bytes += length;
@@ -105,10 +105,9 @@ fn load_together(segment: &Segment, frames: &mut [&mut PlannedFrame], unplanned_
     let start = frames[0].position;
     let end = frames[frames.len() - 1].range().end;
     let Ok(chunk) = ChunkReader::read_unchecked(segment, start, (end - start) as usize) else { return };
-    let is_dense = 2 * frames.iter().filter_map(|frame| frame.length).sum::<usize>() >= chunk.len();
     for frame in frames {
         let position_in_chunk = chunk.len().min((frame.position - start) as usize);
-        frame.loaded = frame.decode(segment, &chunk.slice(position_in_chunk..), is_dense, unplanned_bytes);
+        frame.loaded = frame.decode(segment, &chunk.slice(position_in_chunk..), unplanned_bytes);
     }
 }
 

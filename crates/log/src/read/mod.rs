@@ -49,7 +49,7 @@ pub struct ReadBounds {
 /// The result of a read for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BatchPage {
-    /// The batches, each with at least one record. They can share their memory with the other batches of the read.
+    /// The batches, each with at least one record. They share no memory with other batches.
     pub list: Vec<StoredBatch>,
     /// Where the next read continues. The offsets before it that `list` lacks are gaps or aborted transactions.
     pub next_offset: u64,
@@ -81,10 +81,6 @@ impl Reader {
     ) -> Vec<Result<BatchPage, ReadError>> {
         let mut cursors: Vec<_> = requests.iter().map(|it| Cursor::new(it, FrameFilter::VisibleRecords)).collect();
         self.run_rounds(&mut cursors, bounds, is_late);
-        // Otherwise a few batches could keep the memory of many that the caller is not charged for.
-        if cursors.iter().any(Cursor::has_skipped) {
-            cursors.iter_mut().for_each(Cursor::copy_batches);
-        }
         cursors.into_iter().map(Cursor::into_page).collect()
     }
 
