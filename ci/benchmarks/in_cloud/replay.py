@@ -27,7 +27,7 @@ QUIET_LAYOUTS = [
     Layout("between batches of 100 kB", records=5000, gap_bytes=100_000),
 ]
 # seedlog's log makes no difference between topics and partitions.
-EQUAL_LAYOUT = Layout("of one of 30 equal topics", records=5000, gap_bytes=QUIET_VALUE_BYTES, others=29)
+EQUAL_LAYOUT = Layout("of one of 30 equal topics", records=10_000, gap_bytes=QUIET_VALUE_BYTES, others=29)
 
 
 @dataclass(frozen=True)
