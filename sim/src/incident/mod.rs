@@ -111,6 +111,7 @@ fn cluster_plan(incident: Incident, rng: &mut ChaCha12Rng) -> Plan {
             plan.config.reserve_bytes = 2 << 20;
             plan.config.in_flight_bytes_max = 1 << 20;
             plan.limits.extents = quiet_topic::EXTENTS_MAX;
+            plan.network = Plan::default().network;
         }
         IncidentKind::BusyTable | IncidentKind::MirrorGap => {
             plan.nodes = 1;

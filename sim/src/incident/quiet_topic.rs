@@ -48,7 +48,7 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
         context.world.event("the free space becomes smaller than the log");
         let log_bytes: u64 = leader.node().log_reader().segment_sizes().sum();
         for node in &context.nodes {
-            node.disk.set_space_bytes(Some(2 * log_bytes));
+            node.disk.set_space_bytes(Some(2 * log_bytes + context.plan.config.reserve_bytes));
         }
         write(&busy, &quiet, 1, WAITING_RECORDS_MAX + 8).await?;
         sleep(CALM).await;
