@@ -221,12 +221,20 @@ impl ChunkInfo {
     /// # Errors
     /// If the file is missing, is damaged, or cannot be read. The error names the file.
     pub async fn read(&self, target: &Target) -> Result<Chunk, Error> {
+        self.read_until(target, |_| false).await
+    }
+
+    /// Leaves out the additions after the first file at whose end the chunk `is_enough`, so they may be damaged.
+    pub(crate) async fn read_until(&self, target: &Target, is_enough: impl Fn(&Chunk) -> bool) -> Result<Chunk, Error> {
         let contents = join_all(self.files().map(|(file, _)| target.read(file))).await;
-        let mut chunk = None;
+        let mut chunk: Option<Chunk> = None;
         for ((file, size), bytes) in self.files().zip(contents) {
+            if let Some(chunk) = chunk.take_if(|chunk| is_enough(chunk)) {
+                return Ok(chunk);
+            }
             let damaged = |damage: BadChunk| Error::Damaged { file: target.full_name(file), what: damage.to_string() };
             let bytes = bytes?.ok_or_else(|| Error::Missing { file: target.full_name(file) })?;
-            let first_index = chunk.as_ref().map_or(self.before.index, |chunk: &Chunk| chunk.after.next_index());
+            let first_index = chunk.as_ref().map_or(self.before.index, |chunk| chunk.after.next_index());
             check_file(file, size, first_index, &bytes).map_err(damaged)?;
             match &mut chunk {
                 Some(chunk) => chunk.add_frames(bytes).map_err(damaged)?,

@@ -108,7 +108,7 @@ impl RestorePoint {
 
         // Unlike the check of the records, this one lets `from_ms + 1` pass, the first time that includes the whole
         // chunk. Such a restore can lack only the changes that were made in the chunk's last millisecond.
-        let mut chunk = info.read(target).await?;
+        let mut chunk = info.read_until(target, |chunk| chunk.after.state.time_ms >= time_ms).await?;
         if let Some(following) = following
             && info.has_gap_until(following)
             && from_ms + 1 < time_ms

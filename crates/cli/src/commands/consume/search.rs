@@ -21,7 +21,8 @@ use std::io::{self, Write as _};
 /// The most matches in one step.
 const STEP_MATCHES_MAX: u64 = 10_000;
 /// A step merges its partitions by time, and discards the matches that its response has no room for. So after this many
-/// matches, the search continues with [`MERGED_PARTITIONS_MAX`] partitions at a time.
+/// matches, the search continues with [`MERGED_PARTITIONS_MAX`] partitions at a time, unless it is to print only the
+/// earliest matches.
 const MERGED_MATCHES_MAX: u64 = 1_000;
 const MERGED_PARTITIONS_MAX: usize = 32;
 const PROGRESS_TEMPLATE: &str = "{bar:30} {human_pos}/{human_len} offsets searched, {msg} found";
@@ -158,7 +159,8 @@ impl TopicSearch {
             bar.get_or_insert_with(new_bar).set_position(self.searched_offsets);
 
             let max_records = quota.records_left.unwrap_or(STEP_MATCHES_MAX).min(STEP_MATCHES_MAX) as u32;
-            let ranges_max = if self.found < MERGED_MATCHES_MAX { usize::MAX } else { MERGED_PARTITIONS_MAX };
+            let merges_all = self.found < MERGED_MATCHES_MAX || quota.records_left.is_some();
+            let ranges_max = if merges_all { usize::MAX } else { MERGED_PARTITIONS_MAX };
             let ranges = self.ranges.drain(..ranges_max.min(self.ranges.len())).collect();
             let step = self.client.search(SearchRequest { max_records, ranges, ..self.request.clone() }).await;
             let mut step = step.map_err(|error| Failure::call(&self.addr, error))?;

@@ -193,7 +193,9 @@ fn small_backups_do_not_repeat_the_state_and_each_of_their_files_is_checked() {
         added["new_bytes"].as_u64().unwrap()
     };
     // The state has more than ten bytes for each partition.
-    let added = ["a", "b", "c"].map(added_bytes);
+    let first = added_bytes("a");
+    let after_first = jiff::Timestamp::from_millisecond(seedlog_runtime::clock::wall_ms() as i64).unwrap().to_string();
+    let added = [first, added_bytes("b"), added_bytes("c")];
     assert!(added.iter().all(|bytes| *bytes < 1000), "{added:?}");
 
     let restored = scratch.path("restored");
@@ -201,11 +203,16 @@ fn small_backups_do_not_repeat_the_state_and_each_of_their_files_is_checked() {
     let copy = start(&restored);
     assert_eq!(must(&["consume", "--addr", &copy.rpc], b""), b"a\nb\nc\n");
 
-    let (addition, _) = &chunks(&target)[2];
+    let (addition, _) = &chunks(&target)[3];
     let mut bytes = std::fs::read(addition).unwrap();
     bytes[20] ^= 1;
     std::fs::write(addition, bytes).unwrap();
     assert!(refused(&["backup", "verify", &target]).contains(addition.to_str().unwrap()));
+    let earlier = scratch.path("earlier");
+    must(&["backup", "restore", &target, &earlier, "--until-time", &after_first], b"");
+    let copy = start(&earlier);
+    assert_eq!(must(&["consume", "--addr", &copy.rpc], b""), b"a\n");
+
     std::fs::remove_file(addition).unwrap();
     assert!(refused(&["backup", "create", &target, "--addr", &node.rpc]).contains(addition.to_str().unwrap()));
 }
