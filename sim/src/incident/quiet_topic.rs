@@ -36,6 +36,8 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
     if !wait_until(|| waiting_records() <= WAITING_RECORDS_MAX).await {
         return Err(format!("{} records of a quiet partition are not gathered", waiting_records()).into());
     }
+    // The rest may be just large enough for one more entry.
+    sleep(CALM).await;
     let settled_bytes = gathered_bytes();
     sleep(CALM).await;
     expect_eq("the gathered bytes after the producers have stopped", gathered_bytes(), settled_bytes)?;
