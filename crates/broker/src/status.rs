@@ -1,7 +1,6 @@
 //! [`BrokerStatus`]: what the leader's tasks report about their work.
 
 use crate::cleaner::compaction::CompactionStatus;
-use crate::cleaner::gathering::GatheringStatus;
 use crate::cleaner::held_back::HeldBackSpace;
 use crate::tier::status::TierStatus;
 use seedlog_runtime::{Mutex, watch};
@@ -17,6 +16,14 @@ use std::sync::Arc;
 pub struct TooFewExtents {
     pub(crate) needed: u64,
     pub(crate) allowed: u64,
+}
+
+/// The work of gathering on this node.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct GatheringStatus {
+    /// Since the node started.
+    pub gathered_bytes: u64,
+    pub due_partitions: usize,
 }
 
 /// Status information that is not replicated. Most of it is available only on the leader.

@@ -42,14 +42,6 @@ const BATCH_BYTES_MAX: u64 = 4 << 10;
 /// Batches are scattered if the log has at least this many bytes for each of theirs.
 const SPREAD_MIN: Threshold<u64> = Threshold::new(4, "eager_gathering", 0);
 
-/// The work of gathering on this node.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct GatheringStatus {
-    /// Since the node started.
-    pub gathered_bytes: u64,
-    pub due_partitions: usize,
-}
-
 pub(super) struct Gatherer {
     node: Node,
     status: Arc<BrokerStatus>,
