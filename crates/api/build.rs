@@ -11,7 +11,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     const PEERS: &[&str] = &["../../proto/raft/v1/raft.proto"];
     const INCLUDES: &[&str] = &["../../proto"];
     /// The messages whose JSON form has exactly their fields. `src/json.rs` has the other forms.
-    const AS_JSON: &[&str] = &["GroupMember", "HeldBack", "TopicConfig", "Transaction", "TransactionTopic", "User"];
+    const AS_JSON: &[&str] =
+        &["GroupMember", "HeldBack", "ShareGroup", "TopicConfig", "Transaction", "TransactionTopic", "User"];
 
     let out_dir = PathBuf::from(std::env::var("OUT_DIR")?);
     // Reflection shows only the public API to clients.
@@ -19,7 +20,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let descriptors = out_dir.join(name);
         std::fs::write(&descriptors, protox::compile(protos, INCLUDES)?.encode_to_vec())?;
         // `bytes` fields become `Bytes`, so that a record from the log is sent without a copy.
-        let mut generator = tonic_build::configure().bytes(["."]);
+        let mut generator =
+            tonic_build::configure().bytes(["."]).btree_map([".log.v1.ShareGroup", ".log.v1.SetShareGroupResponse"]);
         for message in AS_JSON {
             generator = generator.type_attribute(format!(".log.v1.{message}"), "#[derive(serde::Serialize)]");
         }

@@ -126,7 +126,7 @@ fn downgrade(descriptor: &MessageDescriptor, message: AnyMessage) -> Result<(Any
             DeleteAclsResponse CheckAccessRequest CheckAccessResponse SearchRequest SearchResponse
             GetTopicDefaultsRequest GetTopicDefaultsResponse SetTopicDefaultsRequest SetTopicDefaultsResponse
             ListClientsRequest ListClientsResponse ListQuotasRequest ListQuotasResponse SetQuotaRequest SetQuotaResponse
-            ReportBackupRequest ReportBackupResponse;
+            ReportBackupRequest ReportBackupResponse SetShareGroupRequest SetShareGroupResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse

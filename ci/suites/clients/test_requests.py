@@ -17,7 +17,7 @@ LATEST = -1
 EARLIEST = -2
 
 # The key of an API that seedlog lacks.
-SHARE_GROUP_HEARTBEAT = 76
+STREAMS_GROUP_HEARTBEAT = 88
 
 
 @pytest.fixture
@@ -78,7 +78,7 @@ def test_describe_cluster_as_sent_by_sarama(cluster, leader):
 
 
 @pytest.mark.parametrize(
-    ("api_key", "version"), [(SHARE_GROUP_HEARTBEAT, 0), (Api.METADATA, 99)], ids=["api", "version"]
+    ("api_key", "version"), [(STREAMS_GROUP_HEARTBEAT, 0), (Api.METADATA, 99)], ids=["api", "version"]
 )
 def test_an_unsupported_request_is_logged_with_the_client_name_at_a_limited_rate(api_key, version):
     with SeedlogCluster(1) as cluster:

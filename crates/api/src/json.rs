@@ -2,7 +2,9 @@
 //!
 //! `proto/log/v1/openapi.json` describes them. A message whose form has exactly its fields is listed in `build.rs`.
 
-use crate::v1::{BlockingTransaction, ClientUsage, Finding, Gossip, Group, GroupMember, ListClientsResponse, Share};
+use crate::v1::{
+    BlockingTransaction, ClientUsage, Finding, Gossip, Group, GroupMember, ListClientsResponse, Share, ShareGroup,
+};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -45,6 +47,8 @@ pub struct GroupJson<'a> {
     members: &'a [GroupMember],
     partitions: Vec<GroupPartitionJson<'a>>,
     blocking_transactions: Vec<BlockingTransactionJson<'a>>,
+    /// Null unless it is a share group.
+    share: Option<&'a ShareGroup>,
 }
 
 #[derive(Serialize)]
@@ -94,7 +98,13 @@ impl GroupJson<'_> {
                 });
             }
         }
-        GroupJson { summary: GroupSummaryJson::of(group), members: &group.members, partitions, blocking_transactions }
+        GroupJson {
+            summary: GroupSummaryJson::of(group),
+            members: &group.members,
+            partitions,
+            blocking_transactions,
+            share: group.share.as_ref(),
+        }
     }
 }
 

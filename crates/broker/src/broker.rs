@@ -3,19 +3,20 @@
 use crate::access::AccessStore;
 use crate::groups::queue::CoordinatorQueue;
 use crate::groups::{Group, coordinator, forward};
+use crate::queues::coordinator::CallSender;
 use crate::status::BrokerStatus;
 use crate::tier::admin::TierAdmin;
 use crate::tier::{NodeTier, TierSettings};
 use crate::topics::{self, Topics};
 use crate::transactions::Transaction;
-use crate::{cleaner, housekeeping};
+use crate::{cleaner, housekeeping, queues};
 use seedlog_raft::{CoordinatorHandler, Node, Requester};
 use seedlog_runtime::ResourceOwner;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::rpc::Services;
 use seedlog_state::owners::PrincipalId;
 use std::sync::Arc;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, Semaphore, mpsc};
 
 /// The topics, groups, transactions and users of one node. Cheap to clone.
 #[derive(Clone)]
@@ -26,6 +27,7 @@ pub struct Broker {
 
 struct BrokerInner {
     coordinator_queue: CoordinatorQueue,
+    queue_calls: CallSender,
     topic_change_permits: Arc<Semaphore>,
     status: Arc<BrokerStatus>,
     tier: Arc<NodeTier>,
@@ -47,10 +49,18 @@ impl Broker {
             let (status, requests) = (status.clone(), Arc::new(Mutex::new(group_requests)));
             move |node| coordinator::run(node, status.clone(), requests.clone())
         });
+        let (queue_calls, received_calls) = mpsc::unbounded_channel();
+        node.spawn_until_stopped("share group coordinator", {
+            let (status, calls) = (status.clone(), Arc::new(Mutex::new(received_calls)));
+            move |node| queues::coordinator::run(node, status.clone(), calls.clone())
+        });
 
         let topic_change_permits = Arc::new(Semaphore::new(topics::CONCURRENT_CHANGES_MAX.get()));
         let tier = NodeTier::start(&node, tier, status.tier.clone());
-        Broker { node, inner: Arc::new(BrokerInner { coordinator_queue, topic_change_permits, status, tier }) }
+        Broker {
+            node,
+            inner: Arc::new(BrokerInner { coordinator_queue, queue_calls, topic_change_permits, status, tier }),
+        }
     }
 
     /// Adds the service that other nodes call to the services of a listener.
@@ -58,7 +68,7 @@ impl Broker {
         let broker = self.clone();
         let handler: CoordinatorHandler = Arc::new(move |request| {
             let Broker { node, inner } = broker.for_request(clock::now());
-            Box::pin(async move { forward::serve(&node, &inner.coordinator_queue, request).await })
+            Box::pin(async move { forward::serve(&node, &inner.coordinator_queue, &inner.queue_calls, request).await })
         });
         seedlog_raft::add_peer_service(services, self.node.clone(), handler)
     }
@@ -106,7 +116,7 @@ impl Broker {
 
     /// Returns a handle to the consumer group `name`, which need not exist.
     pub fn consumer_group<'a>(&'a self, name: &'a str) -> Group<'a> {
-        Group { node: &self.node, queue: &self.inner.coordinator_queue, name }
+        Group { node: &self.node, queue: &self.inner.coordinator_queue, queue_calls: &self.inner.queue_calls, name }
     }
 
     /// Returns a handle to the transactional id `name`, which need not exist.

@@ -4,7 +4,7 @@ use crate::cleaner::compaction::CompactionStatus;
 use crate::cleaner::held_back::HeldBackSpace;
 use crate::tier::status::TierStatus;
 use seedlog_runtime::{Mutex, watch};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// An erasure cannot begin, because the relocated records would take more than half of the extents.
@@ -36,6 +36,8 @@ pub struct BrokerStatus {
     pub(crate) tier: Arc<Mutex<TierStatus>>,
     /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
     pub(crate) waiting_for_joins: Mutex<Arc<BTreeSet<String>>>,
+    pub(crate) queue_locks: Mutex<BTreeMap<String, usize>>,
+    pub(crate) failed_deliveries: watch::Sender<()>,
 }
 
 impl BrokerStatus {
@@ -56,6 +58,16 @@ impl BrokerStatus {
 
     pub fn gathering(&self) -> GatheringStatus {
         *self.gathering.lock()
+    }
+
+    /// The locked records of a share group. 0 on a follower.
+    pub fn locked_records(&self, group: &str) -> usize {
+        self.queue_locks.lock().get(group).copied().unwrap_or(0)
+    }
+
+    /// Changes when this leader may have given up a record of a share group.
+    pub fn watch_failed_deliveries(&self) -> watch::Receiver<()> {
+        self.failed_deliveries.subscribe()
     }
 
     pub fn tier(&self) -> TierStatus {

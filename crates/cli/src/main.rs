@@ -140,6 +140,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Group(GroupCommand::List(args)) => runtime::run(group::show::list(args, format)),
         Command::Group(GroupCommand::Describe(args)) => runtime::run(group::show::describe(args, format)),
         Command::Group(GroupCommand::Seek(args)) => runtime::run(group::seek::run(args, format)),
+        Command::Group(GroupCommand::Set(args)) => runtime::run(group::set::run(args, format)),
         Command::Group(GroupCommand::Delete(args)) => runtime::run(group::delete::run(args, format)),
         Command::Transaction(TransactionCommand::List(args)) => runtime::run(transaction::list(args, format)),
         Command::Transaction(TransactionCommand::Abort(args)) => runtime::run(transaction::abort(args, format)),

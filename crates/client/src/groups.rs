@@ -5,8 +5,9 @@ use crate::error::Error;
 use crate::target::Target;
 use seedlog_api::v1::{
     CommitOffsetsRequest, DeleteGroupRequest, DescribeGroupRequest, GetOffsetsRequest, Group, GroupTopic,
-    ListGroupsRequest, PartitionOffset, TopicOffsets,
+    ListGroupsRequest, PartitionOffset, SetShareGroupRequest, TopicOffsets,
 };
+use std::collections::BTreeMap;
 
 impl Client {
     /// Returns all partitions of the topic, with the committed offsets of `group`. The group need not exist.
@@ -87,6 +88,15 @@ impl Client {
         let call = |request| async { self.groups.clone().delete_group(request).await };
         let request = DeleteGroupRequest { group: group.to_owned(), topic: topic.map(str::to_owned) };
         self.unary(request, call).await.map(|_| ())
+    }
+
+    /// Changes the settings of a share group, and returns those that differ from their defaults.
+    ///
+    /// # Errors
+    /// [`ApiError::InvalidConfig`](crate::ApiError::InvalidConfig) for an invalid name or value.
+    pub async fn set_share_group(&self, request: SetShareGroupRequest) -> Result<BTreeMap<String, String>, Error> {
+        let call = |request| async { self.groups.clone().set_share_group(request).await };
+        Ok(self.unary(request, call).await?.settings)
     }
 }
 

@@ -73,6 +73,7 @@ impl<R> Coordinator<R> {
                 _ if self.classic_groups.contains_key(name) || self.consumer_groups.contains_key(name) => {}
                 Members::Classic(generation) => self.put_classic_group(name, Group::new(generation.clone(), now)),
                 Members::Consumer(table) => self.put_consumer_group(name, ConsumerGroup::new(table, now)),
+                Members::Share(_) => {}
             }
         }
     }
@@ -146,6 +147,16 @@ impl<R> Coordinator<R> {
             && let Event::Request(_, reply) = event
         {
             return context.respond(Some(reply), || *refusal);
+        }
+        if let Event::Request(request, _) = &event
+            && context.state.groups.queue(context.name).is_some()
+        {
+            let is_classic_join = matches!(request, Request::Join(..));
+            let error =
+                if is_classic_join { ErrorCode::INCONSISTENT_GROUP_PROTOCOL } else { ErrorCode::GROUP_ID_NOT_FOUND };
+            let refusal = Response::failure_of(request, error, &BadGroup::IsShareGroup.to_string());
+            let Event::Request(_, reply) = event else { return };
+            return context.respond(Some(reply), || refusal);
         }
         match self.take_consumer_group(context) {
             Some(group) => self.handle_consumer_event(group, event, context),
@@ -378,6 +389,7 @@ fn stored_generation<R>(context: &EventContext<'_, R>) -> Arc<Generation> {
     match context.state.groups.members_of(context.name) {
         Members::Classic(generation) => generation,
         Members::Consumer(table) => Generation { number: table.epoch, ..Generation::default() }.into(),
+        Members::Share(_) => Arc::default(),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The coordinator of the consumer groups. [`Coordinator`] is a state machine without I/O, clock or randomness. The
 //! leader of the cluster runs it. The files here implement Kafka's classic protocol, with join, sync, heartbeat, leave
-//! and static members. `consumer/` implements the consumer protocol of KIP-848.
+//! and static members. `consumer/` implements the consumer protocol of KIP-848. `queues/` has a coordinator of its own,
+//! for share groups.
 //!
 //! The replicated state stores the current generation of each group, with its members and their assignments. Only
 //! sessions and pending requests live in the coordinator's memory, so a new leader continues without a rebalance and
@@ -22,6 +23,7 @@ mod group;
 mod join;
 mod message;
 mod offered_ids;
+pub mod queues;
 mod rebalance;
 mod session;
 mod size;

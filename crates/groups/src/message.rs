@@ -335,7 +335,8 @@ fn decode_field<T: Wire>(from: &mut Decoder<'_>) -> Option<T> {
 /// Maps a refused group change to Kafka's error code.
 pub fn error_code_of(refusal: BadGroup) -> ErrorCode {
     match refusal {
-        BadGroup::Unknown => ErrorCode::GROUP_ID_NOT_FOUND,
+        BadGroup::Unknown | BadGroup::IsShareGroup | BadGroup::NoShareGroup => ErrorCode::GROUP_ID_NOT_FOUND,
+        BadGroup::QueueReset => ErrorCode::INVALID_RECORD_STATE,
         BadGroup::Generation { .. } | BadGroup::NewTopic => ErrorCode::ILLEGAL_GENERATION,
         BadGroup::MemberEpoch { .. } => ErrorCode::STALE_MEMBER_EPOCH,
         BadGroup::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,

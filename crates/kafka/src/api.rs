@@ -70,6 +70,14 @@ macro_rules! with_apis {
             ListTransactions = 66, 0..=1, 0, ListTransactionsRequest, ListTransactionsResponse;
             ConsumerGroupHeartbeat = 68, 0..=1, 0, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
             ConsumerGroupDescribe = 69, 0..=1, 0, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;
+            ShareGroupHeartbeat = 76, 1..=1, 0, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse;
+            ShareGroupDescribe = 77, 1..=1, 0, ShareGroupDescribeRequest, ShareGroupDescribeResponse;
+            ShareFetch = 78, 1..=2, 0, ShareFetchRequest, ShareFetchResponse;
+            ShareAcknowledge = 79, 1..=2, 0, ShareAcknowledgeRequest, ShareAcknowledgeResponse;
+            DescribeShareGroupOffsets = 90, 0..=1, 0,
+                DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse;
+            AlterShareGroupOffsets = 91, 0..=0, 0, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse;
+            DeleteShareGroupOffsets = 92, 0..=0, 0, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse;
         }
     };
 }

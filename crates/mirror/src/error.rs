@@ -156,6 +156,8 @@ pub enum CutoverObstacle {
     OpaqueGroup { group: String, group_type: String },
     #[error("the destination has copied offsets that the source has deleted since, in the groups {groups:?}")]
     OffsetsOnlyInCopy { groups: Vec<String> },
+    #[error("the destination lacks the share group {group:?}, or has other settings for it")]
+    ShareGroupDiffers { group: String },
     #[error("the group {group:?} still has members at the source")]
     GroupHasMembers { group: String },
     #[error("the group {group:?} still commits offsets at the source")]

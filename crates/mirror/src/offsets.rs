@@ -12,7 +12,10 @@ use crate::pair::TopicPair;
 use crate::source::{SourceGroup, SourceGroupTopic};
 use crate::{EventCallback, Mirror, MirrorError, MirrorEvent, Side};
 use seedlog_api::ApiError;
-use seedlog_api::v1::{CommitOffsetsRequest, Group, GroupPartition, PartitionOffset, Topic, TopicOffsets};
+use seedlog_api::v1::{
+    CommitOffsetsRequest, ConfigChange, Group, GroupPartition, PartitionOffset, SetShareGroupRequest, Topic,
+    TopicOffsets,
+};
 use seedlog_client::Error;
 use seedlog_records::check_group_name;
 use seedlog_runtime::Mutex;
@@ -68,7 +71,7 @@ impl Mirror {
         }
         let copies = self.destination_groups().await?;
 
-        let mut commits = Vec::new();
+        let mut updates = Vec::new();
         let mut refusals = Vec::new();
         for group in groups {
             let name = &group.name;
@@ -79,19 +82,24 @@ impl Mirror {
                 refusals.push((name.clone(), Error::Server(ApiError::PermissionDenied { what })));
             }
             let copied = CopiedGroup { now: copy, earlier: earlier_copies.as_ref().map_or(copy, |all| all.get(name)) };
-            let Some(commit) = commit_request(group, copied, pairs, self.options.fencing_token) else { continue };
+            let commit = commit_request(group, copied, pairs, self.options.fencing_token);
+            let is_selected = group.topics.iter().any(|topic| pair_of(topic, pairs).is_some());
+            let share = share_request(group, copy).filter(|_| is_selected);
+            if commit.is_none() && share.is_none() {
+                continue;
+            }
 
             if let Err(invalid) = check_group_name(name) {
                 refusals.push((name.clone(), refusal(invalid.to_string())));
             } else if copy.is_some_and(|copy| !copy.members.is_empty()) {
                 refusals.push((name.clone(), refusal("it has members at the destination".to_owned())));
             } else {
-                commits.push(commit);
+                updates.push(GroupUpdate { name, share, commit });
             }
         }
 
         let refusals = Mutex::new(refusals);
-        self.for_each_concurrent(&commits, |commit| self.commit_or_note_refusal(commit, &refusals)).await?;
+        self.for_each_concurrent(&updates, |update| self.update_or_note_refusal(update, &refusals)).await?;
 
         let already_reported = std::mem::take(refused_groups);
         let refusals = std::mem::take(&mut *refusals.lock());
@@ -105,20 +113,63 @@ impl Mirror {
     }
 
     /// If the destination refuses the group, adds its name and the error to `refusals`.
-    async fn commit_or_note_refusal(
+    async fn update_or_note_refusal(
         &self,
-        commit: &CommitOffsetsRequest,
+        GroupUpdate { name, share, commit }: &GroupUpdate<'_>,
         refusals: &Mutex<Vec<(String, Error)>>,
     ) -> Result<(), MirrorError> {
-        match self.destination.cluster.commit_offsets(commit.clone()).await {
-            Err(error @ Error::Server(ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. })) => {
-                refusals.lock().push((commit.group.clone(), error));
+        let update = async {
+            if let Some(share) = share {
+                self.destination.cluster.set_share_group(share).await?;
+            }
+            if let Some(commit) = commit {
+                self.destination.cluster.commit_offsets(commit.clone()).await?;
+            }
+            Ok(())
+        };
+        match update.await {
+            Err(
+                error @ Error::Server(
+                    ApiError::GroupRefused { .. } | ApiError::PermissionDenied { .. } | ApiError::InvalidConfig { .. },
+                ),
+            ) => {
+                refusals.lock().push(((*name).to_owned(), error));
                 Ok(())
             }
             Err(Error::Unsettled { last }) => Err(MirrorError::OutOfStep { error: *last }),
             result => result.map_err(MirrorError::from_call(Side::Destination)),
         }
     }
+}
+
+/// What the destination lacks of one group.
+struct GroupUpdate<'a> {
+    name: &'a str,
+    share: Option<SetShareGroupRequest>,
+    commit: Option<CommitOffsetsRequest>,
+}
+
+/// Builds the request that gives the copy of a share group its type and settings, unless it has them. A group that has
+/// moved keeps its settings.
+pub(crate) fn share_request(group: &SourceGroup, copy: Option<&Group>) -> Option<SetShareGroupRequest> {
+    let wanted = group.share_settings.as_ref()?;
+    let copied = copy.and_then(|copy| copy.share.as_ref()).map(|share| &share.settings);
+    if copied.is_some_and(|copied| copied == wanted || copy.is_some_and(has_moved)) {
+        return None;
+    }
+    let names: BTreeSet<&String> = wanted.keys().chain(copied.into_iter().flat_map(BTreeMap::keys)).collect();
+    let change = |name: &String| ConfigChange { name: name.clone(), value: wanted.get(name).cloned() };
+    Some(SetShareGroupRequest {
+        group: group.name.clone(),
+        configs: names.into_iter().map(change).collect(),
+        create: true,
+    })
+}
+
+/// Whether consumers have used the group at the destination.
+pub(crate) fn has_moved(group: &Group) -> bool {
+    let mut partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
+    !group.members.is_empty() || partitions.any(|partition| partition.offset.is_some() && !partition.is_copied)
 }
 
 /// A group at the destination, now and before the source's offsets were read.

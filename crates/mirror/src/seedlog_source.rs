@@ -74,6 +74,8 @@ impl Source for SeedlogSource {
                 names.push("cleanup.policy");
                 names.extend(COMPACTION_SETTINGS);
             }
+            // The copy of a share group may name this topic.
+            names.extend(find_config(&described.configs, TAKES_DEAD_LETTERS).map(|_| TAKES_DEAD_LETTERS));
             Ok(names.into_iter().map(|name| copied_setting(&described.configs, name)).collect())
         })
     }
@@ -157,6 +159,8 @@ pub(crate) fn source_topic(topic: Topic) -> SourceTopic {
     }
 }
 
+const TAKES_DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+
 fn find_config<'a>(configs: &'a [TopicConfig], name: &str) -> Option<&'a TopicConfig> {
     configs.iter().find(|config| config.name == name)
 }
@@ -175,5 +179,10 @@ fn source_group(group: Group) -> SourceGroup {
         id: Some(topic.id.into()),
         offsets: topic.partitions.into_iter().filter_map(committed).collect(),
     };
-    SourceGroup { name: group.name, is_unreadable: false, topics: group.topics.into_iter().map(topic).collect() }
+    SourceGroup {
+        name: group.name,
+        is_unreadable: false,
+        topics: group.topics.into_iter().map(topic).collect(),
+        share_settings: group.share.map(|share| share.settings),
+    }
 }

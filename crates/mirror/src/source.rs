@@ -3,6 +3,7 @@
 use crate::{MirrorError, MirrorOptions};
 use futures_util::future::BoxFuture;
 use seedlog_api::v1::{ConfigChange, Partition, PartitionOffset, Retention, StoredBatch, TopicConfig};
+use std::collections::BTreeMap;
 use std::fmt;
 
 pub type SourceFuture<'a, T> = BoxFuture<'a, Result<T, MirrorError>>;
@@ -131,6 +132,8 @@ pub struct SourceGroup {
     /// The caller may not read the group's offsets, so `topics` is empty.
     pub is_unreadable: bool,
     pub topics: Vec<SourceGroupTopic>,
+    /// Only a share group has them. Its offsets are those of its first unfinished records.
+    pub share_settings: Option<BTreeMap<String, String>>,
 }
 
 /// A group that has members.

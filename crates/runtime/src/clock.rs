@@ -34,6 +34,12 @@ pub fn format_timestamp<T: TryInto<i64> + std::fmt::Display + Copy>(since_1970_m
     time.map_or_else(|| format!("{since_1970_ms} ms"), |time| time.to_string())
 }
 
+/// Parses a duration in the format of ISO 8601, such as `P1DT12H`. `None` if it is negative, or has months or years.
+pub fn parse_iso_duration(text: &str) -> Option<Duration> {
+    let span = jiff::fmt::temporal::SpanParser::new().parse_span(text).ok()?;
+    span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
+}
+
 /// A reading of the wall clock. It converts instants to wall-clock times, and preserves the intervals between them.
 #[derive(Debug, Clone, Copy)]
 pub struct WallClock {

@@ -100,6 +100,7 @@ methods!(
     ListGroups,
     DescribeGroup,
     DeleteGroup,
+    SetShareGroup,
     SetUser,
     ListUsers,
     DeleteUser,

@@ -5,6 +5,7 @@
 
 use crate::grpc::admission::{authenticator, guard};
 use crate::native::survey::serve_reports;
+use crate::queues::letters;
 use crate::service::{Service, exchange_usage};
 use crate::stage::{NodeStage, ServingNode};
 use crate::{grpc, kafka};
@@ -86,6 +87,10 @@ impl Endpoints {
         services.send(grpc::add_standard_services(all_services, Some(&service), healthy.subscribe()));
         grpc::spawn_health_reporter(service.clone(), healthy);
         serve_reports(&service, node.diagnostics.clone());
+        spawn_restarting("dead letters", {
+            let service = service.clone();
+            move || letters::run(service.clone())
+        });
         spawn_restarting("announcements", move || exchange_usage(service.clone()));
         #[cfg(feature = "http")]
         spawn_samplers(&node);

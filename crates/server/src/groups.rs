@@ -1,12 +1,16 @@
 //! Converts the stored state of a consumer group to API messages. The state refers to partitions by internal id,
 //! whereas the API uses topic names and partition numbers, and adds the lag.
 
-use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic};
+use seedlog_api::v1::{Group, GroupMember, GroupPartition, GroupTopic, ShareGroup};
 use seedlog_kafka::consumer::{self, Assignment};
 use seedlog_kafka::messages::EARLIEST;
+use seedlog_state::groups::queue::{Queue, QueueMember};
 use seedlog_state::groups::{self, Generation, GroupOffset, MemberTable, Members};
-use seedlog_state::topics::{PartitionId, PartitionState, Topics};
+use seedlog_state::topics::{PartitionId, PartitionState, TopicId, Topics};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Stands for the reader of a partition in a share group.
+const ALL_MEMBERS: &str = "*";
 
 /// Describes a group, with all partitions of the topics in which it has a committed offset or a member.
 pub fn describe(name: &str, group: &groups::Group, topics: &Topics, may_see: impl Fn(&str) -> bool) -> Group {
@@ -22,6 +26,7 @@ pub fn describe(name: &str, group: &groups::Group, topics: &Topics, may_see: imp
     let membership = match &group.members {
         Members::Classic(generation) => describe_generation(generation),
         Members::Consumer(table) => describe_table(table),
+        Members::Share(queue) => describe_queue(queue),
     };
     Group {
         name: name.to_owned(),
@@ -63,11 +68,47 @@ fn describe_table(table: &MemberTable) -> Group {
     }
 }
 
+fn describe_queue(queue: &Queue) -> Group {
+    let members = queue.members.iter().map(|(id, member)| GroupMember {
+        id: id.to_string(),
+        client_id: member.client_id.clone(),
+        host: member.client_host.clone(),
+        ..GroupMember::default()
+    });
+    let share = ShareGroup {
+        redelivered_records: queue.counts.redelivered,
+        given_up_records: queue.counts.given_up,
+        trimmed_records: queue.counts.trimmed,
+        letters_due: queue.letters_due() as u64,
+        ..ShareGroup::default()
+    };
+    Group { members: members.collect(), share: Some(share), ..Group::default() }
+}
+
+/// The numbers of the partitions that a member of a share group reads, by topic.
+pub fn assigned_partitions<'a>(
+    group: &'a groups::Group,
+    member: &'a QueueMember,
+    topics: &'a Topics,
+) -> impl Iterator<Item = (TopicId, Vec<i32>)> {
+    member.topics.iter().filter_map(|name| {
+        let id = topics.find(name)?;
+        let numbered = (0..).zip(topics.get(id)?.partitions.iter());
+        let numbers: Vec<i32> = numbered.filter(|(_, id)| group.offsets.contains_key(id)).map(|(it, _)| it).collect();
+        (!numbers.is_empty()).then_some((id, numbers))
+    })
+}
+
 /// The member id for each assigned partition. A static member keeps its partitions while it restarts.
 fn owners<'a>(members: &'a Members, topics: &Topics) -> BTreeMap<PartitionId, &'a str> {
     let table = match members {
         Members::Classic(generation) => return classic_owners(generation, topics),
         Members::Consumer(table) => table,
+        Members::Share(queue) => {
+            let names: BTreeSet<&String> = queue.members.values().flat_map(|member| &member.topics).collect();
+            let subscribed = names.into_iter().filter_map(|name| topics.get(topics.find(name)?));
+            return subscribed.flat_map(|topic| topic.partitions.iter()).map(|id| (*id, ALL_MEMBERS)).collect();
+        }
     };
     let mut owners = BTreeMap::new();
     for (id, row) in table.iter() {
@@ -110,6 +151,7 @@ pub fn by_topic(
 /// Returns the group's committed offset and lag in a partition. The partition number and member are left unset.
 pub fn partition_progress(group: Option<&groups::Group>, state: &PartitionState) -> GroupPartition {
     let committed = group.and_then(|group| group.offsets.get(&state.id));
+    let window = group.and_then(|group| group.window(state));
     GroupPartition {
         offset: committed.and_then(|it| position(it, state)),
         metadata: committed.map(|it| it.metadata.to_string()).unwrap_or_default(),
@@ -117,7 +159,7 @@ pub fn partition_progress(group: Option<&groups::Group>, state: &PartitionState)
         first_offset: state.first_offset,
         next_offset: state.next_offset,
         first_open_offset: state.first_open_offset,
-        lag: committed.and_then(|it| lag(it, state)),
+        lag: window.map(|it| it.lag(state.next_offset)).or_else(|| lag(committed?, state)),
         ..GroupPartition::default()
     }
 }

@@ -43,6 +43,7 @@ mod limits;
 #[cfg(feature = "http")]
 mod metrics;
 mod native;
+mod queues;
 mod quotas;
 mod read;
 #[cfg(test)]

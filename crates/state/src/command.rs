@@ -5,6 +5,7 @@ use crate::access::AccessUpdate;
 use crate::cleaner::{ErasureChange, Relocation};
 use crate::entry::BadPayload;
 use crate::groups::GroupChange;
+use crate::groups::queue::QueueChange;
 use crate::owners::PrincipalId;
 use crate::quotas::QuotaChange;
 use crate::settings::{ConfigKey, Retention, TopicChange};
@@ -109,6 +110,11 @@ pub enum Command {
     Erasure(ErasureChange),
     /// Needs level 7.
     Tier(TierChange),
+    /// Changes a share group. Needs level 7.
+    Queue {
+        name: String,
+        change: QueueChange,
+    },
     /// A no-op that belongs to the next feature level. The simulation uses it to verify that a node never receives a
     /// format that it does not support.
     #[cfg(feature = "next_version")]
@@ -116,7 +122,7 @@ pub enum Command {
 }
 
 /// The number of commands that this version knows.
-const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 23 } else { 22 };
+const KNOWN_COMMAND_COUNT: u8 = if cfg!(feature = "next_version") { 24 } else { 23 };
 
 /// Returns the variant number of an encoded command if this version does not know it.
 pub fn unknown_tag(payload: &[u8]) -> Option<u8> {
@@ -128,7 +134,7 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::RaiseLevel { level, .. } => *level,
-            Command::Tier(_) => FeatureLevel::V0_3,
+            Command::Tier(_) | Command::Queue { .. } => FeatureLevel::V0_3,
             _ if self.enables_tiering() => FeatureLevel::V0_3,
             Command::SetQuotas(_)
             | Command::SetTopicDefaults(_)
@@ -185,6 +191,7 @@ impl Command {
             | Command::SetQuotas(_)
             | Command::Erasure(_)
             | Command::Tier(_)
+            | Command::Queue { .. }
             | Command::NewRun { .. } => false,
             #[cfg(feature = "next_version")]
             Command::Next => false,
@@ -213,6 +220,10 @@ impl Command {
                     change: GroupChange::BeginGeneration(_)
                         | GroupChange::UpdateMembers(_)
                         | GroupChange::CommitOffsets { .. },
+                    ..
+                }
+                | Command::Queue {
+                    change: QueueChange::Create | QueueChange::Join { .. } | QueueChange::Configure(_),
                     ..
                 }
                 | Command::Transaction {

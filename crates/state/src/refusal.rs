@@ -123,6 +123,13 @@ pub enum BadGroup {
     /// Needs level 6.
     #[error("the member has epoch {current}, and did not have these partitions at epoch {given}")]
     MemberEpoch { given: u32, current: u32 },
+    /// This and the following need level 7.
+    #[error("the group is a share group, so only share consumers can use it")]
+    IsShareGroup,
+    #[error("the group is not a share group; delete it, or choose another name")]
+    NoShareGroup,
+    #[error("the share group has been reset or deleted")]
+    QueueReset,
 }
 
 /// Why a topic cannot be created, changed or deleted.

@@ -8,6 +8,7 @@ use crate::access::{self, Access};
 use crate::checkpoint::HeadSection;
 use crate::cleaner::extents::ExtentPlace;
 use crate::cleaner::{ErasureChange, Erasures};
+use crate::groups::queue::{QueueChange, QueueKey, SettingsTable, Verdict};
 use crate::groups::{Assignor, Committer, GroupChange, Groups, Members};
 use crate::history::History;
 use crate::owners::CreatorsSection;
@@ -65,6 +66,9 @@ fn registry() -> Registry {
     trace_enum::<QuotaKind>(&mut tracer, "QuotaKind");
     trace_enum::<ErasureChange>(&mut tracer, "ErasureChange");
     trace_enum::<TierChange>(&mut tracer, "TierChange");
+    trace_enum::<QueueKey>(&mut tracer, "QueueKey");
+    trace_enum::<Verdict>(&mut tracer, "Verdict");
+    trace_enum::<QueueChange>(&mut tracer, "QueueChange");
     trace_enum::<Command>(&mut tracer, "Command");
     trace_enum::<BadAccess>(&mut tracer, "BadAccess");
     trace_enum::<BadGroup>(&mut tracer, "BadGroup");
@@ -86,6 +90,7 @@ fn registry() -> Registry {
         Quotas,
         Erasures,
         TierSection,
+        SettingsTable,
     );
     tracer.trace_simple_type::<Sections>().unwrap();
     tracer.registry().expect("each enum needs a call of `trace_enum`")

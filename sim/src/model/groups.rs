@@ -308,6 +308,7 @@ impl Model {
                             it.present_members().map(|it| (&it.id, &it.assignment)).eq(&expected.members)
                         }
                         Members::Consumer(table) => table.iter().map(|(id, _)| id).eq(expected.members.keys()),
+                        Members::Share(queue) => queue.members.keys().map(|id| &**id).eq(expected.members.keys()),
                     };
                     let offset_of = |id| expected.offsets.get(&self.partitions[id].name);
                     found.members.epoch() == expected.generation

@@ -34,6 +34,8 @@ pub enum IncidentKind {
     LostNodes,
     /// Quiet partitions are gathered beside a busy one, until the disk or the extents become scarce.
     QuietTopic,
+    /// The workers of a share group crash and hang, and their nodes fail.
+    JobQueue,
     /// A Kafka cluster is copied and cut over. Only plans with a mirror draw this.
     Migration,
     /// A seedlog cluster is copied and cut over. Only plans with a mirror draw this.
@@ -68,6 +70,7 @@ impl Incident {
             Restore,
             LostNodes,
             QuietTopic,
+            JobQueue,
         ];
         Incident { kind: kinds[(turn % kinds.len() as u64) as usize], seed: seed as u32 }
     }

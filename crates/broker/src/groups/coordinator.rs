@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use seedlog_groups::{Action, Coordinator, Event, ProposalResult, Request, Response};
-use seedlog_raft::{KnownLeader, Node, ProposeError, ReadError};
+use seedlog_raft::{AppliedEntry, KnownLeader, Node, ProposeError, ReadError};
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::{buggify, probe, select};
 use seedlog_state::groups::GroupChange;
@@ -29,9 +29,25 @@ struct TermCoordinator {
     term: u64,
     coordinator: Coordinator<ReplySender>,
     proposals: FuturesUnordered<BoxFuture<'static, Event<ReplySender>>>,
-    /// The coordinator's own clock, which starts at zero and skips long pauses.
+    clock: PausingClock,
+}
+
+/// A coordinator's own clock, which starts at zero and skips long pauses.
+pub(crate) struct PausingClock {
     now: Duration,
-    clock_read_at: Instant,
+    read_at: Instant,
+}
+
+impl PausingClock {
+    pub fn start() -> PausingClock {
+        PausingClock { now: Duration::ZERO, read_at: clock::now() }
+    }
+
+    pub fn now(&mut self) -> Duration {
+        let read_at = std::mem::replace(&mut self.read_at, clock::now());
+        self.now += (self.read_at - read_at).min(PAUSE_COUNTED_MAX);
+        self.now
+    }
 }
 
 /// Passes a request to this node's coordinator, and waits for the response.
@@ -64,7 +80,7 @@ pub(super) fn check_is_fresh(node: &Node, request: &Request) -> Result<(), ReadE
 }
 
 /// The term, if this node leads and has applied all entries of earlier leaders.
-fn coordinated_term(node: &Node) -> Option<u64> {
+pub(crate) fn coordinated_term(node: &Node) -> Option<u64> {
     let leads = node.known_leader() == KnownLeader::ThisNode && node.monitor().is_ready();
     node.progress().now().last.filter(|_| leads).map(|last| last.term)
 }
@@ -109,19 +125,11 @@ impl TermCoordinator {
     fn new(node: &Node, term: u64) -> TermCoordinator {
         let config = node.config();
         let coordinator = Coordinator::new(&node.monitor().state().groups, config.limits, config.group_session_timeout);
-        TermCoordinator {
-            term,
-            coordinator,
-            proposals: FuturesUnordered::new(),
-            now: Duration::ZERO,
-            clock_read_at: clock::now(),
-        }
+        TermCoordinator { term, coordinator, proposals: FuturesUnordered::new(), clock: PausingClock::start() }
     }
 
     fn handle(&mut self, node: &Node, status: &BrokerStatus, event: Event<ReplySender>) {
-        let clock_read_at = std::mem::replace(&mut self.clock_read_at, clock::now());
-        self.now += (self.clock_read_at - clock_read_at).min(PAUSE_COUNTED_MAX);
-        let actions = self.coordinator.handle(self.now, &node.monitor().state(), event);
+        let actions = self.coordinator.handle(self.clock.now(), &node.monitor().state(), event);
         probe(|| self.coordinator.check_invariants());
         *status.waiting_for_joins.lock() = self.coordinator.waiting_for_joins();
         for action in actions {
@@ -151,11 +159,16 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<ReplyS
             let result = ProposalResult::Failed("the outcome of the update is unknown".to_owned());
             return Event::ProposalFinished { group, result };
         }
-        Ok(pending) => pending.applied().await.map(|applied| applied.outcome),
+        Ok(pending) => pending.applied().await,
         Err(error) => Err(error),
     };
 
-    let result = match outcome {
+    let result = proposal_result(&group, outcome);
+    Event::ProposalFinished { group, result }
+}
+
+pub(crate) fn proposal_result(group: &str, applied: Result<AppliedEntry, ProposeError>) -> ProposalResult {
+    match applied.map(|applied| applied.outcome) {
         Ok(Outcome::Refused(Refusal::Group(refusal))) | Err(ProposeError::Refused(Refusal::Group(refusal))) => {
             ProposalResult::Refused(refusal)
         }
@@ -164,6 +177,5 @@ async fn propose(node: Node, group: String, change: GroupChange) -> Event<ReplyS
             tracing::debug!(group, %error, "cannot change the group; its members try again");
             ProposalResult::Failed(error.to_string())
         }
-    };
-    Event::ProposalFinished { group, result }
+    }
 }

@@ -8,6 +8,8 @@ pub(crate) mod expiry;
 pub(crate) mod forward;
 pub(crate) mod queue;
 
+use crate::queues::Queue;
+use crate::queues::coordinator::CallSender;
 use coordinator::{check_is_fresh, coordinate_here};
 use queue::CoordinatorQueue;
 use seedlog_groups::{Request, Response};
@@ -24,10 +26,16 @@ use std::collections::BTreeMap;
 pub struct Group<'a> {
     pub(crate) node: &'a Node,
     pub(crate) queue: &'a CoordinatorQueue,
+    pub(crate) queue_calls: &'a CallSender,
     pub(crate) name: &'a str,
 }
 
 impl Group<'_> {
+    /// The same group as a share group.
+    pub fn queue(&self) -> Queue {
+        Queue { node: self.node.clone(), calls: self.queue_calls.clone(), name: self.name.to_owned() }
+    }
+
     /// Gives the request of a member to the coordinator. A join or a sync may wait for the other members.
     ///
     /// # Errors

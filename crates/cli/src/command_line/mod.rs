@@ -185,6 +185,8 @@ pub enum GroupCommand {
     /// Reset a group's offsets
     #[command(alias = "reset-offsets")]
     Seek(group::seek::SeekArgs),
+    /// Change the settings of a share group
+    Set(group::set::SetArgs),
     /// Delete an empty group and its committed offsets
     Delete(group::delete::DeleteArgs),
 }

@@ -36,6 +36,7 @@ use crate::error::Error;
 use crate::target::Target;
 use call::CallKind;
 use resolver::Resolver;
+use seedlog_api::v1::SetShareGroupRequest;
 use seedlog_api::v1::{
     CommitOffsetsRequest, GetErasureResponse, GetServersResponse, GetTopicDefaultsResponse, Group, ListTopicsResponse,
 };
@@ -161,6 +162,12 @@ impl Cluster {
     /// Deletes a group, or only its offsets of `topic`. An attempt with an unknown outcome is not retried.
     pub async fn delete_group(&self, group: &str, topic: Option<&str>) -> Result<(), Error> {
         self.call(CallKind::Write, |client| async move { client.delete_group(group, topic).await }).await
+    }
+
+    /// See [`Client::set_share_group`].
+    pub async fn set_share_group(&self, request: &SetShareGroupRequest) -> Result<BTreeMap<String, String>, Error> {
+        self.call(CallKind::IdempotentWrite, |client| async move { client.set_share_group(request.clone()).await })
+            .await
     }
 
     /// Asks the cluster to erase the deleted records from all disks.

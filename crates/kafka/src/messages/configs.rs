@@ -5,7 +5,7 @@ use crate::wire::messages;
 
 messages! {
     Resource {
-        /// [`Resource::TOPIC`] or [`Resource::BROKER`].
+        /// One of the constants of this type.
         kind: i8,
         name: String,
     }
@@ -94,6 +94,7 @@ pub type IncrementalAlterConfigsResponse = AlterConfigsResponse;
 impl Resource {
     pub const TOPIC: i8 = 2;
     pub const BROKER: i8 = 4;
+    pub const GROUP: i8 = 32;
 }
 
 impl DescribedConfig {
@@ -101,6 +102,7 @@ impl DescribedConfig {
     /// Kafka's `DYNAMIC_DEFAULT_BROKER_CONFIG`.
     pub const OF_CLUSTER: i8 = 3;
     pub const DEFAULT: i8 = 5;
+    pub const OF_GROUP: i8 = 8;
 }
 
 impl ConfigChange {

@@ -14,6 +14,7 @@ mod groups;
 mod produce;
 mod quorum;
 mod quotas;
+mod share_groups;
 mod topics;
 mod transactions;
 
@@ -28,5 +29,6 @@ pub use groups::*;
 pub use produce::*;
 pub use quorum::*;
 pub use quotas::*;
+pub use share_groups::*;
 pub use topics::*;
 pub use transactions::*;

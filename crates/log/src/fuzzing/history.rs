@@ -10,6 +10,7 @@ use seedlog_state::access::{
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::cleaner::{CompactionSummary, ErasureChange, PassEnd, Relocation};
 use seedlog_state::entry::{Append, Conditions, Entry, EntryId, EntryKind};
+use seedlog_state::groups::queue::{Mark, QueueChange, QueueKey, QueueMember, SettingsChange, Verdict};
 use seedlog_state::groups::{
     Committer, Generation, GroupChange, GroupMember, GroupOffset, MemberRow, MemberUpdate, TransactionOffsets,
 };
@@ -40,6 +41,7 @@ impl History {
         let mut history = History::default();
         history.apply(EntryKind::Membership, "members".into());
         history.lead();
+        history.queue();
         history.tier();
         history.mirror();
         history.compact();
@@ -108,6 +110,20 @@ impl History {
         for change in changes {
             self.run(Command::Tier(change));
         }
+    }
+
+    fn queue(&mut self) {
+        let values = [(QueueKey::OffsetReset, Some("earliest".into()))].into();
+        let member = QueueMember { topics: ["default".into()].into(), ..QueueMember::default() };
+        self.change_queue(QueueChange::Configure(SettingsChange { values, by: None }));
+        self.change_queue(QueueChange::Join { member_id: "m".into(), member, starts: [].into() });
+        let version = self.end.state.groups.queue("q").unwrap().1.version;
+        let mark = Mark { offsets: 0..9, verdict: Verdict::Failed { deliveries: 1 } };
+        self.change_queue(QueueChange::Settle { version, marks: [(0, vec![mark])].into() });
+    }
+
+    fn change_queue(&mut self, change: QueueChange) {
+        self.run(Command::Queue { name: "q".into(), change });
     }
 
     fn mirror(&mut self) {

@@ -2,7 +2,7 @@
 
 use super::activity::IdleSource;
 use crate::CutoverObstacle;
-use crate::offsets::find_partition;
+use crate::offsets::{find_partition, has_moved, share_request};
 use crate::pair::TopicPair;
 use crate::source::SourceGroup;
 use seedlog_api::v1::{Group, GroupPartition, PartitionOffset, Topic, TopicOffsets};
@@ -22,6 +22,9 @@ pub(super) fn compare_offsets(
     copy: Option<&Group>,
     copied_topics: &BTreeMap<String, Topic>,
 ) -> Result<GroupPosition, CutoverObstacle> {
+    if share_request(group, copy).is_some() {
+        return Err(CutoverObstacle::ShareGroupDiffers { group: group.name.clone() });
+    }
     let mut position = GroupPosition::Same;
     for topic in &group.topics {
         let Some(copied_topic) = copied_topics.get(&topic.name).filter(|copy| copy.mirror_claim > 0) else { continue };
@@ -80,10 +83,4 @@ pub(super) fn check_no_outdated_offsets(
     let outdated = copied_groups.values().filter(|group| !has_moved(group)).filter(is_outdated);
     let groups: Vec<String> = outdated.map(|group| group.name.clone()).collect();
     if groups.is_empty() { Ok(()) } else { Err(CutoverObstacle::OffsetsOnlyInCopy { groups }) }
-}
-
-/// Whether consumers have used the group at the destination.
-fn has_moved(group: &Group) -> bool {
-    let mut partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
-    !group.members.is_empty() || partitions.any(|partition| partition.offset.is_some() && !partition.is_copied)
 }

@@ -146,6 +146,6 @@ impl Coordinator<'_> {
             topics.push(SourceGroupTopic { name, id: None, offsets });
         }
         topics.sort_by(|first, second| first.name.cmp(&second.name));
-        Ok(SourceGroup { name, is_unreadable: false, topics })
+        Ok(SourceGroup { name, topics, ..SourceGroup::default() })
     }
 }

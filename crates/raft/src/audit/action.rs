@@ -5,6 +5,7 @@ use crate::node::Node;
 use seedlog_api::raft_v1::change_request::Change;
 use seedlog_runtime::ids::NodeId;
 use seedlog_state::cleaner::ErasureChange;
+use seedlog_state::groups::queue::QueueChange;
 use seedlog_state::groups::{Committer, GroupChange, GroupOffset};
 use seedlog_state::settings::{ConfigChange, ConfigKey, TopicChange};
 use seedlog_state::tier::TierChange;
@@ -32,6 +33,11 @@ pub(crate) enum DestructiveAction {
         partition: u32,
         first_offset: u64,
         next_offset: u64,
+    },
+    ChangeGroup {
+        group: String,
+        setting: &'static str,
+        value: Option<String>,
     },
     DeleteGroup {
         group: String,
@@ -85,6 +91,9 @@ impl DestructiveAction {
                 name,
                 change: GroupChange::CommitOffsets { by: Committer::NonMember | Committer::Admin { .. }, offsets },
             } => set_offsets(name, offsets, is_consumer(name), state),
+            Command::Queue { name, change: QueueChange::Configure(change) } => (change.values.iter())
+                .map(|(key, value)| Self::ChangeGroup { group: name.clone(), setting: key.name(), value: value.clone() })
+                .collect(),
             // A new producer aborts the open transaction of the one that it fences.
             Command::Transaction { name, change: TransactionChange::Init { .. } }
                 if state.transactions.get(name).is_none_or(|it| it.open().is_none()) =>
@@ -100,6 +109,7 @@ impl DestructiveAction {
             Command::CreateTopic { .. }
             | Command::RegisterProducer { .. }
             | Command::Group { .. }
+            | Command::Queue { .. }
             | Command::Transaction { .. }
             // `seedlog-server` logs these, together with the failed logins.
             | Command::Access(_)
@@ -148,6 +158,7 @@ impl DestructiveAction {
             Self::Trim { topic, partition, first_offset, next_offset } => {
                 audit!(topic = &**topic, partition, first_offset, next_offset, "partition trimmed");
             }
+            Self::ChangeGroup { group, setting, value } => audit!(group, setting, value, "group setting changed"),
             Self::DeleteGroup { group } => audit!(group, "group deleted"),
             Self::SetOffsets { group, topic, offsets } => audit!(group, topic = &**topic, offsets, "offsets set"),
             Self::AbortTransaction { transactional_id } => audit!(transactional_id, "transaction aborted"),

@@ -65,9 +65,10 @@ impl EntryRequirements {
             DecodedPayload::Records(_) => Some(WritePurpose::Records),
             DecodedPayload::Other => None,
             DecodedPayload::Command { command, .. } => match &**command {
-                Command::CreateTopic { .. } | Command::RegisterProducer { .. } | Command::Group { .. } => {
-                    Some(WritePurpose::Records)
-                }
+                Command::CreateTopic { .. }
+                | Command::RegisterProducer { .. }
+                | Command::Group { .. }
+                | Command::Queue { .. } => Some(WritePurpose::Records),
                 // Otherwise a transaction would hold back the trims that could free a full disk.
                 Command::Transaction { change, .. } if change.may_end() => Some(WritePurpose::Trim),
                 Command::Transaction { .. } => Some(WritePurpose::Records),

@@ -8,6 +8,7 @@ use rand::Rng as _;
 use seedlog_log::{Config, Identity, OpenError, WriteError, change_owner};
 use seedlog_runtime::disk::Disk;
 use seedlog_state::entry::{Entry, EntryId, EntryKind};
+use seedlog_state::groups::queue::QueueChange;
 use seedlog_state::groups::{Generation, Group, GroupChange};
 use seedlog_state::{Command, FeatureLevel, State};
 use std::collections::BTreeMap;
@@ -84,10 +85,17 @@ pub fn found_cluster(
 fn ends_of_generations(state: &State, last: EntryId) -> Vec<Entry> {
     let with_members = state.groups.iter().filter(|(_, group)| !group.members.is_empty());
     let end = |((name, group), index): ((&str, &Group), u64)| {
-        let number = group.members.epoch().wrapping_add(1);
-        let protocol_type = group.members.protocol_type().to_owned();
-        let change = GroupChange::BeginGeneration(Generation { number, protocol_type, ..Generation::default() });
-        let payload = Command::Group { name: name.to_owned(), change }.encode().into();
+        let name = name.to_owned();
+        let command = if let Some(queue) = group.members.queue() {
+            let member_ids = queue.members.keys().map(ToString::to_string).collect();
+            Command::Queue { name, change: QueueChange::Leave { member_ids } }
+        } else {
+            let number = group.members.epoch().wrapping_add(1);
+            let protocol_type = group.members.protocol_type().to_owned();
+            let change = GroupChange::BeginGeneration(Generation { number, protocol_type, ..Generation::default() });
+            Command::Group { name, change }
+        };
+        let payload = command.encode().into();
         Entry { id: EntryId { index, ..last }, kind: EntryKind::Command, time_ms: state.time_ms, payload }
     };
     with_members.zip(last.index + 1..).map(end).collect()

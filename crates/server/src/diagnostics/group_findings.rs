@@ -6,7 +6,7 @@ use crate::groups::{by_topic, partition_progress};
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_state::groups::{Group, Groups, REBALANCES_KEPT};
 use seedlog_state::topics::{PartitionId, TopicId, Topics};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A group with [`REBALANCES_KEPT`] rebalances in this time is reported.
 const WINDOW_MINUTES: u64 = 10;
@@ -32,6 +32,17 @@ pub async fn findings(groups: &Groups, topics: &Topics, now_ms: u64) -> Vec<Find
         seedlog_runtime::yield_now().await;
     }
     by_kind.concat()
+}
+
+/// Reports the share groups whose dead letters this leader cannot write. `failures` has the reasons.
+pub fn unwritten_letters(failures: &BTreeMap<String, String>) -> Vec<Finding> {
+    let report = |(name, reason): (&String, &String)| {
+        let what = format!("the dead letters of the group {name:?} cannot be written: {reason}");
+        let advice = "the group stops when its window is used up: correct the cause, or set or clear \
+                      errors.deadletterqueue.topic.name with `seedlog group set`";
+        finding("GROUP_DEAD_LETTERS", Certainty::Certain, what, advice)
+    };
+    failures.iter().take(FINDINGS_MAX).map(report).collect()
 }
 
 fn frequent_rebalances(name: &str, group: &Group, now_ms: u64) -> Option<Finding> {

@@ -420,6 +420,10 @@ impl GroupService for GrpcHandler {
     async fn delete_group(&self, request: Request<DeleteGroupRequest>) -> Reply<DeleteGroupResponse> {
         self.unary_with_hint(Method::DeleteGroup, request, native::groups::delete_group).await
     }
+
+    async fn set_share_group(&self, request: Request<SetShareGroupRequest>) -> Reply<SetShareGroupResponse> {
+        self.unary_with_hint(Method::SetShareGroup, request, native::groups::set_share_group).await
+    }
 }
 
 /// Extracts the message of a request. `wire` stands in for the encoding step in the simulation.

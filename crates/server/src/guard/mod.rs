@@ -16,7 +16,7 @@ pub use login::{PasswordSettings, ScramLogin, as_user};
 
 use seedlog_api::ApiError;
 use seedlog_auth::{ANY_TOPIC, Acl, CLUSTER, Identity, Permission};
-use seedlog_broker::{Broker, BrokerStatus};
+use seedlog_broker::{Broker, BrokerStatus, Queue};
 use seedlog_raft::Monitor;
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::{CallerRank, TooManyConnections};
@@ -58,6 +58,11 @@ impl GuardedBroker {
 
     pub fn status(&self) -> &BrokerStatus {
         self.broker.status()
+    }
+
+    /// The share group for the node's own task that finishes its given-up records.
+    pub fn queue_for_node(&self, name: &str) -> Queue {
+        self.broker.consumer_group(name).queue()
     }
 
     /// The handle for a request of `caller`, whose shares it uses.

@@ -64,8 +64,12 @@ async fn alter_one(
     if resource.kind == Resource::BROKER && configs.iter().all(|config| config.operation == ConfigChange::DELETE) {
         return alter_defaults(handler, &[], &TopicChange::default(), true).await;
     }
+    if resource.kind == Resource::GROUP {
+        let replaces_all = !base.configs.is_empty();
+        return super::share::configs::alter(handler, &resource.name, configs, replaces_all, validate_only).await;
+    }
     if resource.kind != Resource::TOPIC || resource.name.is_empty() {
-        let what = "only a named topic or the defaults of all brokers (--entity-default) can be altered: the settings of one \
+        let what = "only a named topic, a group or the defaults of all brokers (--entity-default) can be altered: the settings of one \
                     broker come from its flags";
         return Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what));
     }

@@ -45,7 +45,13 @@ pub fn committer(
 /// Handles OffsetCommit. The offsets of all valid partitions are committed atomically.
 pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let OffsetCommitRequest { group: name, generation, member_id: id, instance_id, topics, .. } = request;
-    let group = handler.open_group(Permission::READ, &name).await;
+    // The state machine would take the commit of a standalone consumer for a reset.
+    let group = handler.open_group(Permission::READ, &name).await.and_then(|group| {
+        match handler.service.monitor().groups().0.queue(&name) {
+            Some(_) => Err(KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::IsShareGroup)),
+            None => Ok(group),
+        }
+    });
     let CheckedOffsets { offsets, mut results } = check_offsets(handler, group.as_ref().err(), topics).await;
     let offsets: BTreeMap<_, _> = offsets.into_iter().map(|(id, committed)| (id, Some(committed))).collect();
 

@@ -11,17 +11,19 @@ use super::leader_change::LeaderChangeNotice;
 use super::produce::ProducePipeline;
 use super::responses::{Response, ResponseQueue};
 use super::sasl::SaslState;
+use super::share::session::ShareState;
 use super::throttle::Throttle;
 use super::turns::ConnectionTurns;
 use super::versions::{self, ClientSoftware};
 use super::{
     KafkaState, acls, alter_configs, commits, consumer_heartbeat, create_topics, delete_offsets, describe_configs,
     describe_consumer_groups, describe_transactions, groups, members, metadata, offsets, quorum, quotas, redirects,
-    replicas, topics, transactions, users,
+    replicas, share, topics, transactions, users,
 };
 use crate::service::Service;
 use futures_util::FutureExt as _;
 use futures_util::future::join;
+use seedlog_groups::queues::SessionEnd;
 use seedlog_kafka::{Api, ErrorCode, RequestHeader};
 use seedlog_runtime::rpc::{ByteReader, ByteWriter, KafkaHandler};
 use seedlog_runtime::{clock, select};
@@ -59,12 +61,13 @@ async fn serve(
         responses,
         writes: ProducePipeline::default(),
         fetches: FetchState::default(),
+        shares: ShareState::default(),
         software: ClientSoftware::default(),
         sasl: SaslState::default(),
         awaited_offsets: None,
         throttle: Throttle::default(),
     };
-    let (read, sent) = join(connection.read_requests(&mut reader), sending).await;
+    let (read, sent) = join(connection.run(&mut reader), sending).await;
     let _ = clock::timeout(LINGER_MAX, discard_input(&mut reader)).await;
     read.and(sent)
 }
@@ -80,6 +83,7 @@ struct Connection {
     responses: ResponseQueue,
     writes: ProducePipeline,
     fetches: FetchState,
+    shares: ShareState,
     software: ClientSoftware,
     sasl: SaslState,
     turns: ConnectionTurns,
@@ -88,8 +92,15 @@ struct Connection {
 }
 
 impl Connection {
+    async fn run(mut self, reader: &mut ByteReader) -> io::Result<()> {
+        let result = self.read_requests(reader).await;
+        // The client's end of the connection is an error, and the node's is none.
+        self.shares.end(if result.is_ok() { SessionEnd::ByNode } else { SessionEnd::ByMember }).await;
+        result
+    }
+
     /// Serves the client under its initial identity and then, if it logs in with SASL, as that user.
-    async fn read_requests(mut self, reader: &mut ByteReader) -> io::Result<()> {
+    async fn read_requests(&mut self, reader: &mut ByteReader) -> io::Result<()> {
         if self.service.needs_login() {
             let late =
                 |_| protocol_error(format!("the client has no certificate, and did not log in within {LOGIN_MAX:?}"));
@@ -166,8 +177,19 @@ impl Connection {
 
     /// Dispatches one request, and queues its response.
     async fn handle(&mut self, mut frame: Frame<'_>, leader_change: &LeaderChangeNotice) -> io::Result<()> {
-        let Connection { service, kafka, responses, writes, fetches, software, sasl, turns, awaited_offsets, throttle } =
-            self;
+        let Connection {
+            service,
+            kafka,
+            responses,
+            writes,
+            fetches,
+            shares,
+            software,
+            sasl,
+            turns,
+            awaited_offsets,
+            throttle,
+        } = self;
         let RequestHeader { api_key, version, correlation_id, client_id } = frame.header.clone();
         let account = &service.caller().account;
         let api = match Api::with_key(api_key) {
@@ -191,7 +213,15 @@ impl Connection {
         }
         frame.finish_header(api.version(version)).await?;
         // Clients send these to the coordinator, which is the leader.
-        if matches!(api, Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::OffsetCommit | Api::EndTxn) {
+        if matches!(
+            api,
+            Api::Heartbeat
+                | Api::ConsumerGroupHeartbeat
+                | Api::ShareGroupHeartbeat
+                | Api::ShareFetch
+                | Api::OffsetCommit
+                | Api::EndTxn
+        ) {
             leader_change.record_leader_request(service);
         }
         // A producer that waits to send its offsets still adds the partitions of its records.
@@ -256,7 +286,8 @@ impl Connection {
                 redirects::check_may_stay(service, version)?;
                 respond!(|handler, request| {
                     let client = FetchingClient { id: client_id.as_deref().unwrap_or_default(), software, throttle };
-                    fetch::fetch(handler, request, fetches, leader_change, client, frame.wait_for_input()).await
+                    fetch::fetch(handler, request, fetches, leader_change, client, frame.wait_for_input().map(drop))
+                        .await
                 })
             }
             Api::ListOffsets => respond!(offsets::list_offsets),
@@ -285,6 +316,18 @@ impl Connection {
                 respond!(|handler, request| Box::pin(consumer_heartbeat::heartbeat(handler, request, client_id)).await)
             }
             Api::ConsumerGroupDescribe => respond!(describe_consumer_groups::describe),
+            Api::ShareGroupHeartbeat => {
+                respond!(|handler, request| Box::pin(share::heartbeat::heartbeat(handler, request, client_id)).await)
+            }
+            Api::ShareFetch => respond!(|handler, request| {
+                let client = FetchingClient { id: client_id.as_deref().unwrap_or_default(), software, throttle };
+                Box::pin(share::session::fetch(handler, request, shares, client, frame.wait_for_input())).await
+            }),
+            Api::ShareAcknowledge => respond!(share::session::acknowledge, shares),
+            Api::ShareGroupDescribe => respond!(share::describe::describe),
+            Api::DescribeShareGroupOffsets => respond!(share::offsets::describe),
+            Api::AlterShareGroupOffsets => respond!(share::offsets::alter),
+            Api::DeleteShareGroupOffsets => respond!(share::offsets::delete),
             Api::LeaveGroup => respond!(members::leave),
             Api::OffsetCommit => respond!(commits::commit),
             Api::OffsetFetch => respond!(commits::fetch),

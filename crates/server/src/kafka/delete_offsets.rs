@@ -31,6 +31,7 @@ async fn delete_offsets(
     let subscribed = match &members {
         Members::Classic(generation) => subscribed_topics(generation, &request.topics)?,
         Members::Consumer(table) => subscribed_in_table(table, &request.topics, &handler.service.monitor().groups().1),
+        Members::Share(_) => return Err(KafkaError::new(ErrorCode::GROUP_ID_NOT_FOUND, BadGroup::IsShareGroup)),
     };
 
     let mut removals = BTreeMap::new();

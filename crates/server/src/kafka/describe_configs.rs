@@ -1,4 +1,4 @@
-//! DescribeConfigs: reports the settings of a topic or a broker.
+//! DescribeConfigs: reports the settings of a topic, a broker or a group.
 //!
 //! In Kafka's protocol, the *synonyms* of a setting are the places that its value can come from, such as the topic's
 //! own setting and the broker's default.
@@ -72,8 +72,9 @@ async fn resource_configs(handler: &Handler, resource: &Resource) -> Result<Vec<
                 }
             }
         }
+        Resource::GROUP => super::share::configs::describe(handler, &resource.name).await,
         other => {
-            let what = format!("the resource type is {other}, expected 2 (topic) or 4 (broker)");
+            let what = format!("the resource type is {other}, expected 2 (topic), 4 (broker) or 32 (group)");
             Err(KafkaError::new(ErrorCode::INVALID_REQUEST, what))
         }
     }
@@ -138,12 +139,12 @@ fn of_broker(Handler { service, kafka, .. }: &Handler) -> Vec<DescribedConfig> {
     configs
 }
 
-fn synonym(name: &str, value: &str, source: i8) -> Synonym {
+pub fn synonym(name: &str, value: &str, source: i8) -> Synonym {
     Synonym { config: Config { name: name.to_owned(), value: Some(value.to_owned()) }, source }
 }
 
 /// Describes a setting that has the value of the first of its `sources`. `None` if there is none.
-fn from_sources(name: &str, sources: Vec<Synonym>, value_type: ValueType) -> Option<DescribedConfig> {
+pub fn from_sources(name: &str, sources: Vec<Synonym>, value_type: ValueType) -> Option<DescribedConfig> {
     let Synonym { config, source } = sources.first()?.clone();
     Some(DescribedConfig {
         config: Config { name: name.to_owned(), ..config },

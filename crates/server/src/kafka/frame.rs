@@ -133,9 +133,9 @@ impl<'a> Frame<'a> {
     }
 
     /// Waits until the client sends another request or closes the connection. This frame must have been read
-    /// completely.
-    pub async fn wait_for_input(&mut self) {
-        self.reader.readable().await;
+    /// completely. Returns whether there is a request.
+    pub async fn wait_for_input(&mut self) -> bool {
+        self.reader.readable().await
     }
 
     /// Waits until the client closes the connection, and never returns if another request arrives first. This frame

@@ -17,6 +17,7 @@ use seedlog_kafka::messages::{
     DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest, DescribeGroupsResponse,
     DescribedGroup, DescribedMember, ListGroupsRequest, ListGroupsResponse, ListedGroup,
 };
+use seedlog_state::groups::queue::Queue;
 use seedlog_state::groups::{Generation, MemberTable, Members};
 use std::collections::BTreeSet;
 
@@ -55,6 +56,7 @@ pub async fn list(handler: &mut Handler, request: ListGroupsRequest) -> ListGrou
         state: match &group.members {
             Members::Classic(generation) => state_name(service, name, generation).to_owned(),
             Members::Consumer(table) => table_state_name(table).to_owned(),
+            Members::Share(queue) => queue_state_name(queue).to_owned(),
         },
         group_type: group.members.rebalance_protocol().to_owned(),
     });
@@ -83,7 +85,7 @@ pub async fn describe(handler: &mut Handler, request: DescribeGroupsRequest) -> 
                 handler.charge_memory(2 * generation.bytes() + generation.members.len() * ELEMENT_BYTES).await;
                 describe_generation(&generation, state_name(&handler.service, &name, &generation))
             }
-            Ok(Some(Members::Consumer(_))) => describe_missing_group(handler, &name, "is not a classic group"),
+            Ok(Some(_)) => describe_missing_group(handler, &name, "is not a classic group"),
             Ok(None) => describe_missing_group(handler, &name, "not found"),
             Err(error) => {
                 DescribedGroup { error: handler.report_code(error.for_coordinator_api()), ..DescribedGroup::default() }
@@ -119,6 +121,10 @@ pub fn table_state_name(table: &MemberTable) -> &'static str {
     } else {
         "Reconciling"
     }
+}
+
+pub fn queue_state_name(queue: &Queue) -> &'static str {
+    if queue.members.is_empty() { EMPTY } else { STABLE }
 }
 
 /// Kafka's name for the current state of a classic group.

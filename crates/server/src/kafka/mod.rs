@@ -39,6 +39,7 @@ mod redirects;
 mod replicas;
 mod responses;
 mod sasl;
+mod share;
 mod throttle;
 mod topic_id;
 mod topics;

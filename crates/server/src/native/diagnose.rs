@@ -64,6 +64,7 @@ pub async fn diagnose(
         let _permit = diagnostics.acquire_offset_scan_permit().await;
         let (groups, topics) = service.monitor().groups();
         response.findings.extend(group_findings::findings(&groups, &topics, clock::wall_ms()).await);
+        response.findings.extend(group_findings::unwritten_letters(&service.usage().letter_failures.lock()));
         #[cfg(feature = "http")]
         response.findings.extend(diagnostics.progress.stall_findings(&topics));
     }

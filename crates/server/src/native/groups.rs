@@ -5,6 +5,8 @@ use crate::diagnostics::Diagnostics;
 use crate::error::malformed;
 use crate::groups::{by_topic, describe, partition_progress};
 use crate::limits::LIST_PAGE_BYTES;
+use crate::queues::level_obstacle;
+use crate::queues::settings::check_change;
 use crate::service::{AuthorizedTopic, Service, bookmark_message};
 #[cfg(feature = "http")]
 use crate::transactions::blocking_transactions;
@@ -13,11 +15,12 @@ use seedlog_api::ApiError;
 use seedlog_api::v1::{
     CommitOffsetsRequest, CommitOffsetsResponse, DeleteGroupRequest, DeleteGroupResponse, DescribeGroupRequest,
     DescribeGroupResponse, GetOffsetsRequest, GetOffsetsResponse, Group, ListGroupsRequest, ListGroupsResponse,
-    PartitionOffset, TopicOffsets,
+    PartitionOffset, SetShareGroupRequest, SetShareGroupResponse, TopicOffsets,
 };
 use seedlog_auth::Permission;
 use seedlog_broker::Topic;
 use seedlog_raft::ProposeError;
+use seedlog_state::groups::queue::QueueChange;
 use seedlog_state::groups::{Committer, GroupOffset};
 use seedlog_state::refusal::Refusal;
 use seedlog_state::topics::PartitionId;
@@ -154,7 +157,8 @@ pub async fn list_groups(
         if list.has_more {
             break;
         }
-        let group = with_progress(service, diagnostics, describe(name, group, &topics, is_shown));
+        let group =
+            with_progress(service, diagnostics, with_settings(service, describe(name, group, &topics, is_shown)));
         if topic_filter.is_none() || !group.topics.is_empty() {
             bytes += group.encoded_len();
             list.groups.push(group);
@@ -181,9 +185,47 @@ pub async fn describe_group(
     let (groups, topics) = service.monitor().groups();
     let Some(stored) = groups.get(&name) else { return Err(ApiError::UnknownGroup { name }) };
 
-    let mut group = describe(&name, stored, &topics, |topic| service.may_see_topic(topic));
+    let mut group = with_settings(service, describe(&name, stored, &topics, |topic| service.may_see_topic(topic)));
     group.is_rebalancing |= waits_for_joins;
     Ok(DescribeGroupResponse { group: Some(with_progress(service, diagnostics, group)), bookmark: service.bookmark() })
+}
+
+/// Changes the settings of a share group, and creates it on request.
+///
+/// # Errors
+/// Any [`ApiError`]; [`ApiError::InvalidConfig`] for an invalid name or value.
+pub async fn set_share_group(
+    service: &Service,
+    request: SetShareGroupRequest,
+) -> Result<SetShareGroupResponse, ApiError> {
+    let SetShareGroupRequest { group: name, configs, create } = request;
+    if create {
+        let queue = service.open_group(Permission::READ, &name)?.queue();
+        if let Some(what) = level_obstacle(service).await? {
+            return Err(ApiError::GroupRefused { name, what });
+        }
+        queue.change(QueueChange::Create).await.map_err(|error| service.propose_error(error, &name))?;
+    } else {
+        service.open_group(Permission::DESCRIBE_CONFIGS, &name)?;
+    }
+    if !configs.is_empty() {
+        let values = configs.into_iter().map(|config| (config.name, config.value)).collect();
+        check_change(service, &name, values).await?.commit(service).await?;
+    }
+    service.confirm().await?;
+    Ok(SetShareGroupResponse { settings: share_settings(service, &name) })
+}
+
+fn share_settings(service: &Service, group: &str) -> BTreeMap<String, String> {
+    let table = service.monitor().state().queue_settings;
+    table.of(group).values.iter().map(|(key, value)| (key.name().to_owned(), value.clone())).collect()
+}
+
+fn with_settings(service: &Service, mut group: Group) -> Group {
+    if let Some(share) = &mut group.share {
+        share.settings = share_settings(service, &group.name);
+    }
+    group
 }
 
 #[cfg(feature = "http")]

@@ -12,8 +12,10 @@ use crate::call::CallMetrics;
 use client_traffic::ClientTraffic;
 use limit_warnings::LimitWarnings;
 use quota_buckets::QuotaBuckets;
+use seedlog_runtime::Mutex;
 use seedlog_state::quotas::QuotaKind;
 use seedlog_trace::Tracer;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use traffic::TrafficMetrics;
@@ -26,6 +28,8 @@ pub(crate) struct NodeUsage {
     pub quota_buckets: Arc<QuotaBuckets>,
     pub throttle_counters: ThrottleCounters,
     pub limit_warnings: LimitWarnings,
+    /// Why the last dead letters of a share group could not be written.
+    pub letter_failures: Mutex<BTreeMap<String, String>>,
 }
 
 impl NodeUsage {
@@ -37,6 +41,7 @@ impl NodeUsage {
             quota_buckets: Arc::default(),
             throttle_counters: ThrottleCounters::default(),
             limit_warnings: LimitWarnings::default(),
+            letter_failures: Mutex::default(),
         }
     }
 }

@@ -10,6 +10,7 @@ pub use pieces::{BadPiece, CheckpointPieces, ReceivedPieces};
 use crate::cleaner::{ErasureChange, Extents};
 use crate::entry::{BadPayload, Entry, EntryId, EntryKind};
 use crate::groups::Groups;
+use crate::groups::queue::SettingsTable;
 use crate::producers::Producers;
 use crate::tier::{Tier, TierChange, TierSection};
 use crate::topics::{NUMBER_MAX, PartitionId, Topics};
@@ -123,7 +124,7 @@ impl Checkpoint {
     /// ```text
     /// | version u8 | feature level u32, little endian |
     /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators, quotas |
-    /// | from level 7 on: erasures, tier |
+    /// | from level 7 on: erasures, tier, queue settings |
     /// ```
     /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
     /// read it and report that it needs an upgrade.
@@ -158,6 +159,7 @@ impl Checkpoint {
             sections::put(&mut out, SectionTag::Erasures, &state.erasures);
             let tier = TierSection { tier: Tier::clone(&state.tier), partitions: state.topics.tiered_rows() };
             sections::put(&mut out, SectionTag::Tier, &tier);
+            sections::put(&mut out, SectionTag::QueueSettings, &state.queue_settings);
         }
         out.into()
     }
@@ -196,6 +198,7 @@ impl Checkpoint {
             quotas: Default::default(),
             erasures: Default::default(),
             tier: Default::default(),
+            queue_settings: Default::default(),
         };
         let mut creators = None;
         if level >= FeatureLevel::V0_2 {
@@ -207,6 +210,8 @@ impl Checkpoint {
             let TierSection { tier, partitions } = sections::take(&mut rest, SectionTag::Tier)?;
             state.tier = tier.into();
             state.topics = Arc::unwrap_or_clone(state.topics).with_tiered_rows(partitions)?.into();
+            state.queue_settings =
+                sections::take::<SettingsTable>(&mut rest, SectionTag::QueueSettings)?.with_derived().into();
         }
         let state = state.with_ownership(creators)?;
         let HeadSection { last, membership, membership_id, .. } = head;

@@ -32,6 +32,8 @@ pub(crate) enum SectionTag {
     Erasures = 11,
     /// From level 7 on.
     Tier = 12,
+    /// From level 7 on.
+    QueueSettings = 13,
 }
 
 /// Encodes `value` as a section, and appends it to `out`.

@@ -114,6 +114,10 @@ impl Groups {
         let Some(group) = self.by_name.get_mut(name).map(Arc::make_mut) else { return };
         group.changed_ms = now.counted_ms;
         for (partition, committed) in offsets {
+            if let Some(queue) = group.queue_mut() {
+                let topic = topics.partition(partition).and_then(|partition| topics.get(partition.topic));
+                queue.reset(partition, topic.filter(|_| committed.is_none()).map(|topic| &*topic.name));
+            }
             group.drop_pending(partition, u64::MAX);
             group.set_offset(partition, committed.map(|committed| GroupOffset { is_copied, ..committed }));
         }

@@ -1,8 +1,9 @@
-//! [`Members`]: the members of a group under either rebalance protocol, and what both have in common.
+//! [`Members`]: the members of a group of any type, and what all types have in common.
 
 use super::commit::{CommitMode, Committer};
 use super::generation::Generation;
 use super::member_table::{CommittingMember, MemberTable};
+use super::queue::Queue;
 use crate::refusal::{BadGroup, Refusal};
 use crate::topics::{PartitionId, Topics};
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,8 @@ pub enum Members {
     Classic(Arc<Generation>),
     /// The coordinator computes the assignments (KIP-848). Needs level 6.
     Consumer(Arc<MemberTable>),
+    /// The members share all partitions (KIP-932). Needs level 7.
+    Share(Arc<Queue>),
 }
 
 impl Default for Members {
@@ -31,6 +34,7 @@ impl Members {
         match self {
             Members::Classic(generation) => generation.number,
             Members::Consumer(table) => table.epoch,
+            Members::Share(queue) => queue.epoch,
         }
     }
 
@@ -38,6 +42,7 @@ impl Members {
         match self {
             Members::Classic(generation) => generation.members.len(),
             Members::Consumer(table) => table.len(),
+            Members::Share(queue) => queue.members.len(),
         }
     }
 
@@ -49,6 +54,7 @@ impl Members {
         match self {
             Members::Classic(generation) => generation.member(member_id).is_some(),
             Members::Consumer(table) => table.get(member_id).is_some(),
+            Members::Share(queue) => queue.members.contains_key(member_id),
         }
     }
 
@@ -57,6 +63,7 @@ impl Members {
         match self {
             Members::Classic(generation) => generation.bytes(),
             Members::Consumer(table) => table.bytes(),
+            Members::Share(queue) => queue.bytes(),
         }
     }
 
@@ -65,6 +72,7 @@ impl Members {
         match self {
             Members::Classic(_) => "classic",
             Members::Consumer(_) => "consumer",
+            Members::Share(_) => "share",
         }
     }
 
@@ -73,6 +81,7 @@ impl Members {
         match self {
             Members::Classic(generation) => &generation.protocol_type,
             Members::Consumer(_) => CONSUMER_PROTOCOL_TYPE,
+            Members::Share(_) => "share",
         }
     }
 
@@ -84,7 +93,16 @@ impl Members {
         if let Members::Consumer(table) = self { Some(table) } else { None }
     }
 
+    pub fn queue(&self) -> Option<&Queue> {
+        if let Members::Share(queue) = self { Some(queue) } else { None }
+    }
+
+    pub(super) fn check_is_no_queue(&self) -> Result<(), BadGroup> {
+        if self.queue().is_some() { Err(BadGroup::IsShareGroup) } else { Ok(()) }
+    }
+
     pub(super) fn check_epoch(&self, given: u32) -> Result<(), BadGroup> {
+        self.check_is_no_queue()?;
         let current = self.epoch();
         if given == current { Ok(()) } else { Err(BadGroup::Generation { given, current }) }
     }
@@ -123,6 +141,7 @@ impl Members {
                 let member = CommittingMember { id, instance_id, epoch: *generation, is_transactional };
                 table.check_commit(member, partitions.filter_map(|id| topics.topic_partition(*id)), topics)
             }
+            Members::Share(_) => Err(BadGroup::IsShareGroup.into()),
         }
     }
 

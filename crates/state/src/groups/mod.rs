@@ -4,7 +4,7 @@
 //! stored members, so a replaced member is fenced no matter which node is the leader. Each group also *reserves*
 //! bytes, which the leader counts against its [limits](crate::limits).
 //!
-//! `change.rs` applies a [`GroupChange`], and `commit.rs` has the rules for offset commits.
+//! `change.rs` applies a [`GroupChange`], and `commit.rs` has the rules for offset commits. `queue/` has share groups.
 
 mod change;
 mod commit;
@@ -12,6 +12,7 @@ pub(crate) mod generation;
 mod member_table;
 mod members;
 mod pending;
+pub mod queue;
 
 pub use change::GroupChange;
 pub use commit::Committer;
@@ -179,6 +180,9 @@ impl Groups {
                 let group = Arc::make_mut(&mut self.by_name[name]);
                 group.drop_pending(partition, u64::MAX);
                 group.set_offset(partition, None);
+                if let Some(queue) = group.queue_mut() {
+                    queue.remove_partition(partition);
+                }
                 self.reserved_bytes -= group.release_unused_bytes(name);
             }
         }
@@ -194,6 +198,13 @@ impl Groups {
                     require(are_sorted, "the members of a generation have distinct ids, in order")?;
                 }
                 Members::Consumer(table) => table.check_invariants()?,
+                Members::Share(queue) => {
+                    let have_starts = queue.begun_partitions().all(|id| group.offsets.contains_key(&id));
+                    require(
+                        have_starts && group.pending.is_empty(),
+                        "each window of a share group has a start offset",
+                    )?;
+                }
             }
         }
 

@@ -62,6 +62,7 @@ impl Groups {
         now: ApplyTime,
     ) -> Result<(), Refusal> {
         check_metadata(sent.offsets.values())?;
+        self.members_of(&sent.group).check_is_no_queue()?;
         if let Some(by) = &sent.by {
             self.members_of(&sent.group).check_commit(by, CommitMode::InTransaction, sent.offsets.keys(), topics)?;
             self.check_topics_are_assigned(&sent.group, by, sent.offsets.keys(), topics)?;

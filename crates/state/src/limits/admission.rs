@@ -3,6 +3,7 @@
 use super::{StateGrowth, StateLimits};
 use crate::entry::{AppendHeader, DecodedPayload};
 use crate::groups::GroupChange;
+use crate::groups::queue::{QueueChange, SettingsChange};
 use crate::owners::{Holdings, Owner, PrincipalId};
 use crate::producers::{PRODUCER_BYTES, PRODUCER_ROW_BYTES};
 use crate::refusal::{BadGroup, BadTopic, BadTransaction, Refusal};
@@ -121,6 +122,13 @@ impl Admission<'_> {
                     self.admit_group(name, bytes, reason)?;
                 }
             }
+            Command::Queue { name, change: QueueChange::Configure(change) } => {
+                self.admit_queue_settings(name, change)?
+            }
+            Command::Queue { name, change } => match state.bytes_needed_for_queue(name, change)? {
+                0 => {}
+                bytes => self.admit_group(name, bytes, GroupGrowth::Members)?,
+            },
             Command::Transaction { name, change } => self.admit_transaction(name, change)?,
             // These limits do not depend on memory, so the state machine checks them.
             Command::Access(_) | Command::SetQuotas(_) | Command::SetTopicDefaults(_) => {}
@@ -240,6 +248,22 @@ impl Admission<'_> {
             return Err(BadTransaction::IdLimit { bytes: demand.amount, max: demand.share });
         }
         self.growth.transaction_bytes.add(&owner, added);
+        Ok(())
+    }
+
+    /// As many groups can have settings as can exist.
+    fn admit_queue_settings(&mut self, name: &str, change: &SettingsChange) -> Result<(), BadGroup> {
+        let table = &self.state.queue_settings;
+        if !table.of(name).values.is_empty() || change.values.values().all(Option::is_none) {
+            return Ok(());
+        }
+        let owner = Owner::of_name(name, self.principal);
+        let holdings = [table.holdings(), &self.pending.groups];
+        let demand = Demand::new(self.limits.groups, holdings, &owner, 1, Allocation::NewObject);
+        if demand.exceeds_share() {
+            return Err(BadGroup::TooManyGroups { max: demand.share });
+        }
+        self.growth.groups.add(&owner, 1);
         Ok(())
     }
 

@@ -109,7 +109,9 @@ impl State {
         let mut objects = Vec::new();
         match command {
             Command::RegisterProducer { id } => objects.push(OwnedObject::Producer { id: *id, partition: None }),
-            Command::Group { name, .. } => objects.push(OwnedObject::Group(name.as_str().into())),
+            Command::Group { name, .. } | Command::Queue { name, .. } => {
+                objects.push(OwnedObject::Group(name.as_str().into()))
+            }
             Command::Transaction { name, change } => {
                 objects.push(OwnedObject::TransactionalId(name.as_str().into()));
                 if let TransactionChange::Offsets { offsets, .. } = change {

@@ -195,6 +195,10 @@ impl Settings {
         self.number::<u64>(key).map_or(0, |limit| limit.max(1))
     }
 
+    pub fn takes_dead_letters(&self) -> bool {
+        self.number(ConfigKey::DeadLetterQueue).unwrap_or(false)
+    }
+
     /// Whether the leader uploads the topic's records to the bucket.
     pub fn is_tiered(&self) -> bool {
         self.number(ConfigKey::RemoteStorage).unwrap_or(false)

@@ -88,7 +88,6 @@ const COMPRESSION: &str = "a batch is stored as its producer compressed it";
 const DECOMPRESSION: &str = "a batch may always have 6 MiB after decompression";
 const ELECTIONS: &str = "only a node with all acknowledged records can become the leader";
 const FILES: &str = "all topics share the node's segment files";
-const SHARE_GROUPS: &str = "seedlog has no share groups";
 const SYNCS: &str = "a majority of the voters syncs each record before it is acknowledged";
 const THROTTLES: &str = "a reassignment moves no records";
 const TIERS: &str = "only remote.storage.enable and the local retention control tiered storage";
@@ -197,6 +196,7 @@ table! {
         Stored(TIERS), Boolean, "false";
     RemoteDeleteOnDisable = "remote.log.delete.on.disable":
         Stored(TIERS), Boolean, "false";
+    /// Whether share groups may write their dead letters to the topic. Its own records never get a dead letter.
     DeadLetterQueue = "errors.deadletterqueue.group.enable":
-        Stored(SHARE_GROUPS), Boolean, "false";
+        Enforced, Boolean, "false";
 }

@@ -26,7 +26,7 @@ impl State {
         principal: Option<PrincipalId>,
     ) -> Result<Outcome, Refusal> {
         let objects = self.objects_of_command(&command);
-        let outcome = self.apply_command(command, entry);
+        let outcome = self.apply_command(command, entry, principal);
         for object in objects {
             self.charge_owner(object, principal);
         }
@@ -34,7 +34,12 @@ impl State {
         outcome
     }
 
-    fn apply_command(&mut self, command: Command, entry: EntryId) -> Result<Outcome, Refusal> {
+    fn apply_command(
+        &mut self,
+        command: Command,
+        entry: EntryId,
+        principal: Option<PrincipalId>,
+    ) -> Result<Outcome, Refusal> {
         Ok(match command {
             Command::CreateTopic { name, settings } => {
                 let created = self.topics_mut().create(&name, settings)?;
@@ -97,6 +102,10 @@ impl State {
             Command::Group { name, change } => {
                 let now = self.now();
                 Arc::make_mut(&mut self.groups).change(&name, change, &self.topics, now)?;
+                Outcome::Nothing
+            }
+            Command::Queue { name, change } => {
+                self.change_queue(&name, change, entry.index, principal)?;
                 Outcome::Nothing
             }
             Command::ExpireGroups { idle_ms, without_offsets_ms } => {

@@ -10,6 +10,7 @@ mod commands;
 use crate::access::Access;
 use crate::cleaner::Erasures;
 use crate::entry::{Append, AppendHeader, BadPayload, Entry, EntryId, EntryKind, FRAME_HEADER_BYTES, padded};
+use crate::groups::queue::SettingsTable;
 use crate::groups::{ApplyTime, Groups};
 use crate::history::History;
 use crate::owners::{Ownership, PrincipalId};
@@ -48,6 +49,7 @@ pub struct State {
     pub producers: Arc<Producers>,
     pub transactions: Arc<Transactions>,
     pub groups: Arc<Groups>,
+    pub queue_settings: Arc<SettingsTable>,
     pub ownership: Arc<Ownership>,
     pub access: Arc<Access>,
     pub quotas: Arc<Quotas>,

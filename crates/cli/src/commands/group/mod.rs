@@ -1,7 +1,8 @@
-//! `seedlog group`: lists, describes and deletes consumer groups, and resets their offsets.
+//! `seedlog group`: lists, describes and deletes groups, resets their offsets, and configures share groups.
 
 pub mod delete;
 mod plan;
 mod position;
 pub mod seek;
+pub mod set;
 pub mod show;

@@ -9,6 +9,7 @@ use crate::printable;
 use clap::Args;
 use seedlog_api::json::GroupJson;
 use seedlog_api::rounded_age;
+use seedlog_api::v1::ShareGroup;
 use seedlog_client::{BlockingTransaction, Group, GroupMember, GroupPartition, GroupTopic};
 use serde_json::json;
 
@@ -85,9 +86,19 @@ fn as_text(group: &Group) -> String {
     ];
 
     let mut text: String = facts.iter().map(|(name, value)| format!("{name:10}  {value}\n")).collect();
+    if let Some(share) = &group.share {
+        let ShareGroup { redelivered_records, given_up_records, trimmed_records, letters_due, settings } = share;
+        text += &format!(
+            "records     {redelivered_records} redelivered, {given_up_records} given up, {trimmed_records} trimmed, \
+             {letters_due} waiting for a dead letter\n"
+        );
+        text.extend(settings.iter().map(|(name, value)| format!("setting     {name}={}\n", printable::line(value))));
+    }
     if !group.members.is_empty() {
         let row = |member: &GroupMember| {
-            let count = partitions(group).filter(|(_, it)| it.member_id == member.id).count();
+            let count = partitions(group)
+                .filter(|(_, it)| it.member_id == member.id || group.share.is_some() && it.member_id == "*")
+                .count();
             [text_or_dash(&member.id), text_or_dash(&member.host), text_or_dash(&member.instance_id), count.to_string()]
         };
         let rows = table(["MEMBER", "HOST", "INSTANCE", "PARTITION COUNT"], group.members.iter().map(row));

@@ -87,6 +87,7 @@ fn cutover_hint(obstacle: &CutoverObstacle) -> &'static str {
             "; run `seedlog topic delete` for it at the destination, so that it is copied again"
         }
         OffsetsOnlyInCopy { .. } => "; run `seedlog group delete` for them at the destination, and try again",
+        ShareGroupDiffers { .. } => "; the mirror's warning about the group says why it could not be copied",
         KeysDiffer { .. } => {
             "; raise the topic's delete.retention.ms at the source, and run `seedlog topic delete` for it at the \
              destination, so that it is copied again"

@@ -79,6 +79,7 @@ pub const TABLE: &[Row] = &[
         &[("GET /v1/groups/g", ""), ("GET /v1/groups/g/activity", "")],
     ),
     (ADMIN, "log.v1.GroupService/DeleteGroup", b"\x0a\x01g", &[("DELETE /v1/groups/g", "")]),
+    (ADMIN, "log.v1.GroupService/SetShareGroup", b"\x0a\x01g\x12\x03\x0a\x01x", &[]),
     (ADMIN, "log.v1.AdminService/RemoveServer", b"", &[("POST /v1/remove-server", r#"{"id":""}"#)]),
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
     (ADMIN, "log.v1.AdminService/TransferLeader", b"", &[("POST /v1/transfer-leader", "{}")]),

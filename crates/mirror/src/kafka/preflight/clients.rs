@@ -45,7 +45,10 @@ pub(super) async fn check_groups(
         listed.extend(groups::list(&source.brokers, address).await.unwrap_or_default());
     }
     for (group_type, text) in [
-        ("share", "seedlog has no share groups, so these cannot move"),
+        (
+            "share",
+            "the mirror does not copy these share groups; set their settings and start offsets at the destination",
+        ),
         ("streams", "these Streams applications must switch to group.protocol=classic when they move"),
     ] {
         let of_type = listed.iter().filter(|group| group.group_type.eq_ignore_ascii_case(group_type));

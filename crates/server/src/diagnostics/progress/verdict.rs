@@ -253,7 +253,7 @@ impl TopicProgress {
         let has_consumer = self.has_consumer(membership);
         let mut status = ConsumerStatus::CaughtUp;
         for partition in topic.partitions.iter_mut().filter(|it| self.should_consume(it, membership)) {
-            partition.lag = Some(partition.next_offset.saturating_sub(committed_position(partition)));
+            partition.lag = partition.lag.or(Some(partition.next_offset.saturating_sub(committed_position(partition))));
             let progress = self.partitions.get(&partition.partition);
             let Some(position) = self.unread_offset(partition) else {
                 partition.lag_ms = Some(0);

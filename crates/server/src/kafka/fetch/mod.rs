@@ -20,6 +20,7 @@ use super::throttle::Throttle;
 use super::versions::ClientSoftware;
 use crate::read::while_running;
 use cursors::{CursorOrError, FetchCursor, FetchCursors};
+pub(super) use read::batch_memory;
 use read::{ResponseSize, read_partitions};
 use seedlog_kafka::ErrorCode;
 use seedlog_kafka::messages::{

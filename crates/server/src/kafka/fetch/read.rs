@@ -302,7 +302,7 @@ impl FetchRead<'_> {
 
 /// Returns the memory for a batch of a given length. The encoded response can be a second copy of the batch, and
 /// setting its append time makes a third one.
-fn batch_memory(types: &TimestampTypes) -> impl Fn(usize) -> usize + use<> {
+pub(crate) fn batch_memory(types: &TimestampTypes) -> impl Fn(usize) -> usize + use<> {
     let copies = if types.may_show_append_time() { 3 } else { 2 };
     move |length| copies * (length + BATCH_OVERHEAD_BYTES)
 }

@@ -47,7 +47,8 @@ pub async fn remove_member(node: SocketAddr, Member { group, id }: Member) -> Re
 pub async fn remove_all_members(node: SocketAddr) -> Result<(), String> {
     let client = connect::client(&node.to_string(), &Dialer::default()).map_err(|error| error.to_string())?;
     let groups = clock::timeout(CALL_TIMEOUT, client.list_groups()).await.map_err(|late| late.to_string())?;
-    for group in groups.map_err(|error| error.to_string())? {
+    // The members of a share group lose their locks with their connections.
+    for group in groups.map_err(|error| error.to_string())?.into_iter().filter(|group| group.share.is_none()) {
         for member in group.members {
             remove_member(node, Member { group: group.name.clone(), id: member.id }).await?;
         }

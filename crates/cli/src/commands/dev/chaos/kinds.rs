@@ -133,7 +133,10 @@ impl FaultKind {
     /// Logins and administration get no faults, so that the setup of a test works.
     pub fn applies_to(self, request: &KafkaRequest<'_>) -> bool {
         let api = request.api;
-        let is_write = matches!(api, Api::Produce | Api::OffsetCommit | Api::TxnOffsetCommit | Api::EndTxn);
+        let is_write = matches!(
+            api,
+            Api::Produce | Api::OffsetCommit | Api::TxnOffsetCommit | Api::EndTxn | Api::ShareAcknowledge
+        );
         let is_heartbeat = || heartbeat_member(request).is_some();
         let commits_transaction = || request.decode().is_some_and(|end: EndTxnRequest| end.committed);
         let is_target = match self.target() {
@@ -141,6 +144,7 @@ impl FaultKind {
                 is_write
                     || is_heartbeat()
                     || matches!(api, Api::Fetch | Api::InitProducerId | Api::AddPartitionsToTxn | Api::AddOffsetsToTxn)
+                    || matches!(api, Api::ShareFetch | Api::ShareGroupHeartbeat)
             }
             Target::Writes => is_write,
             Target::Produces => api == Api::Produce,

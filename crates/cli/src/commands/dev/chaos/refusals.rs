@@ -6,8 +6,11 @@ use seedlog_kafka::{Api, ErrorCode};
 
 /// The error with which a node refuses such a request during a leader change.
 pub fn error_of_leader_change(api: Api) -> ErrorCode {
-    let is_for_leader = matches!(api, Api::Produce | Api::Fetch);
-    if is_for_leader { ErrorCode::NOT_LEADER_OR_FOLLOWER } else { ErrorCode::COORDINATOR_NOT_AVAILABLE }
+    match api {
+        Api::Produce | Api::Fetch => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        Api::ShareFetch | Api::ShareAcknowledge => ErrorCode::SHARE_SESSION_NOT_FOUND,
+        _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+    }
 }
 
 /// Returns `None` if the request is malformed, or if its API gets no such fault.
@@ -40,9 +43,11 @@ pub fn refuse(request: &KafkaRequest<'_>, error: ErrorCode) -> Option<Vec<u8>> {
         Api::EndTxn => request.response(&EndTxnResponse { error, ..Default::default() }),
         Api::InitProducerId => request.response(&InitProducerIdResponse { error, ..Default::default() }),
         Api::Heartbeat => request.response(&HeartbeatResponse { error, ..Default::default() }),
-        Api::ConsumerGroupHeartbeat => {
+        Api::ConsumerGroupHeartbeat | Api::ShareGroupHeartbeat => {
             request.response(&ConsumerGroupHeartbeatResponse { error, ..Default::default() })
         }
+        Api::ShareFetch => request.response(&ShareFetchResponse { error, ..Default::default() }),
+        Api::ShareAcknowledge => request.response(&ShareAcknowledgeResponse { error, ..Default::default() }),
         _ => return None,
     };
     Some(response)
