@@ -12,6 +12,7 @@ use crate::histories::OUTPUTS;
 use crate::plan::{Incident, IncidentKind};
 use seedlog_agent::TierSettings;
 use seedlog_runtime::clock;
+use seedlog_state::FeatureLevel;
 
 /// The number of the client.
 const TIER_OPERATOR: u32 = 913;
@@ -190,6 +191,10 @@ impl Tiering {
 
         let mut caller = context.caller();
         let evicting = async {
+            // A founder that has crashed in its first start may have chosen the previous level.
+            if world.leader().is_none_or(|(_, it)| it.node().monitor().level() < FeatureLevel::V0_3) {
+                caller.retry_until_ok(|client| async move { client.raise_feature_level().await }).await;
+            }
             let change = &Tiering { local_age_ms: 1, ..self }.change(true);
             for topic in tiered_topics(&context) {
                 caller
