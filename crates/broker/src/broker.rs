@@ -51,7 +51,8 @@ impl Broker {
         });
         let (queue_calls, received_calls) = mpsc::unbounded_channel();
         node.spawn_until_stopped("share group coordinator", {
-            let (status, calls) = (status.clone(), Arc::new(Mutex::new(received_calls)));
+            let status = status.clone();
+            let calls = Arc::new(Mutex::new(received_calls));
             move |node| queues::coordinator::run(node, status.clone(), calls.clone())
         });
 

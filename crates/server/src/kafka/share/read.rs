@@ -72,7 +72,8 @@ impl ShareResponse {
     }
 
     fn add_acquired(&mut self, key: PartitionKey, offsets: Range<u64>, deliveries: u8) {
-        let (first_offset, last_offset) = (offsets.start.cast_signed(), offsets.end.cast_signed() - 1);
+        let first_offset = offsets.start.cast_signed();
+        let last_offset = offsets.end.cast_signed() - 1;
         let delivery_count = deliveries.into();
         let acquired = &mut self.partition(key).acquired;
         match acquired.last_mut() {

@@ -88,7 +88,8 @@ impl State {
                 if self.groups.queue(name).is_none_or(|(_, queue)| queue.version != version) {
                     return Err(BadGroup::QueueReset);
                 }
-                let (groups, settings) = (Arc::make_mut(&mut self.groups), self.queue_settings.of(name));
+                let groups = Arc::make_mut(&mut self.groups);
+                let settings = self.queue_settings.of(name);
                 for (partition, marks) in marks {
                     groups.settle(name, partition, &marks, &self.topics, settings);
                 }
