@@ -109,3 +109,15 @@ def test_behind_one_address_the_factor_reads_back_and_can_be_raised():
             brokers = [broker["node_id"] for broker in ask(connection, "Metadata", 9, topics=[])["brokers"]]
         assert not reassign(cluster.nodes[0], name, [brokers])
         assert replicas(admin, name) == [[0, 1, 2]]
+
+
+def test_the_factor_outlasts_an_erasure_and_a_restore(cluster, admin, tmp_path):
+    name = create(admin, 1, 2)
+    cluster.seedlog("topic", "delete", create(admin, 1, 1), "--yes")
+    cluster.seedlog("cluster", "erase-deleted", "--yes")
+    cluster.seedlog("backup", "create", tmp_path / "backup")
+
+    restored = SeedlogCluster(1)
+    restored.seedlog("backup", "restore", tmp_path / "backup", restored.nodes[0].data_directory)
+    with restored:
+        assert b"the declared factor of 2" in restored.seedlog("topic", "describe", name)

@@ -11,7 +11,8 @@ from fixtures.background import repeating
 from fixtures.compaction import read_updates, wait_until_compacted
 from fixtures.libraries import confluent
 from fixtures.libraries.common import Record
-from fixtures.share_groups import FROM_THE_START, describe, finish, lag, produce, work, worker
+from fixtures.probes import files_containing
+from fixtures.share_groups import FROM_THE_START, create_dead_letter_topic, describe, finish, lag, produce, work, worker
 from fixtures.topics import unique_name
 
 
@@ -33,10 +34,7 @@ def test_a_slow_job_does_not_stop_the_other_workers_of_its_partition(cluster, gr
 
 
 def test_a_job_that_is_given_up_gets_a_dead_letter(cluster, group, topic):
-    letters = f"dlq.{topic}"
-    cluster.seedlog("topic", "create", letters, "-cerrors.deadletterqueue.group.enable=true")
-    settings = [f"topic.name={letters}", "copy.record.enable=true"]
-    cluster.seedlog("group", "set", group, *(f"-cerrors.deadletterqueue.{setting}" for setting in settings))
+    letters = create_dead_letter_topic(cluster, group)
     produce(cluster, topic, 20)
 
     verdicts = {3: AcknowledgeType.RELEASE, 7: AcknowledgeType.REJECT}
@@ -75,8 +73,8 @@ def test_no_confirmed_job_returns_after_the_leader_is_killed(cluster, group, top
 
 def test_a_group_continues_after_a_cutover_and_starts_again_after_a_seek():
     with SeedlogCluster(1) as source, SeedlogCluster(1) as destination:
-        source.seedlog("topic", "create", "dlq.jobs", "-cerrors.deadletterqueue.group.enable=true")
-        source.seedlog("group", "set", "workers", FROM_THE_START, "-cerrors.deadletterqueue.topic.name=dlq.jobs")
+        source.seedlog("group", "set", "workers", FROM_THE_START)
+        create_dead_letter_topic(source, "workers")
         produce(source, "jobs", 1)
         with worker(source.brokers, "workers", "jobs") as consumer:
             assert until("the job is done", lambda: work(consumer)) == [0]
@@ -195,3 +193,26 @@ def test_a_group_crosses_gaps_of_compaction_that_are_longer_than_its_window(clus
     with worker(cluster.brokers, group, topic) as consumer:
         assert finish(consumer, 3) == [0, 2500, 4999]
     assert lag(cluster, group) == 0
+
+
+def test_jobs_that_are_trimmed_while_they_are_locked_leave_the_disk_and_get_no_copy():
+    secret = "a-job-that-must-be-erased"
+    with SeedlogCluster(1) as cluster:
+        cluster.seedlog("group", "set", "workers", FROM_THE_START)
+        letters = create_dead_letter_topic(cluster, "workers")
+        cluster.seedlog("produce", "-t", "jobs", "-z", "none", "-m", secret)
+        cluster.seedlog("produce", "-t", "jobs", "-m", "1")
+
+        with worker(cluster.brokers, "workers", "jobs") as consumer:
+            trimmed, kept = until("the jobs are locked", lambda: consumer.poll(0.1))
+            assert files_containing(cluster, secret)
+            cluster.seedlog("topic", "trim", "jobs", 1, "--yes")
+            cluster.seedlog("cluster", "erase-deleted", "--yes")
+
+            consumer.acknowledge(trimmed, AcknowledgeType.REJECT)
+            consumer.acknowledge(kept, AcknowledgeType.RELEASE)
+            consumer.commit_sync()
+            assert finish(consumer, 1) == [1]
+        until("all jobs are finished", lambda: lag(cluster, "workers") == 0)
+        assert secret.encode() not in cluster.seedlog("consume", "-t", letters)
+        assert files_containing(cluster, secret) == []

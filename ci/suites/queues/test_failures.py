@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 from fixtures import STABLE_LEADER, SeedlogCluster, free_port, until
 from fixtures.balancer import running_balancer
 from fixtures.libraries import confluent
-from fixtures.share_groups import FROM_THE_START, describe, lag
+from fixtures.share_groups import FROM_THE_START, create_dead_letter_topic, describe, lag
 from queues.workers import LIBRARIES, events, last_polled, worker_program
 
 JOBS = 100_000
@@ -44,9 +44,9 @@ def verdict(job: int) -> bytes:
 
 def dead_letters(cluster, brokers: str) -> dict[int, int]:
     """The number of deliveries of each job that has a letter."""
-    [partition] = json.loads(cluster.seedlog("topic", "describe", "dlq.jobs", "--output=json"))["partitions"]
+    [partition] = json.loads(cluster.seedlog("topic", "describe", "dlq.workers", "--output=json"))["partitions"]
     deliveries = {}
-    for letter in confluent.read(brokers, "dlq.jobs", partition["next_offset"]).values():
+    for letter in confluent.read(brokers, "dlq.workers", partition["next_offset"]).values():
         headers = dict(letter.headers)
         job = int(headers["__dlq.errors.offset"])
         assert letter.value == verdict(job)
@@ -58,9 +58,8 @@ def dead_letters(cluster, brokers: str) -> dict[int, int]:
 def test_each_job_is_accepted_or_has_a_dead_letter_and_none_returns(cluster, balancer, start, library):
     brokers = balancer or cluster.brokers
     cluster.seedlog("topic", "create", "jobs")
-    cluster.seedlog("topic", "create", "dlq.jobs", "-cerrors.deadletterqueue.group.enable=true")
-    settings = ["-cerrors.deadletterqueue.topic.name=dlq.jobs", "-cerrors.deadletterqueue.copy.record.enable=true"]
-    cluster.seedlog("group", "set", "workers", FROM_THE_START, *settings)
+    cluster.seedlog("group", "set", "workers", FROM_THE_START)
+    create_dead_letter_topic(cluster, "workers")
 
     command = [*worker_program(library), brokers, "workers", "jobs", str(WORKERS_PER_PROCESS)]
     alive = [start(library, command) for _ in range(PROCESSES)]

@@ -4,6 +4,7 @@ import os
 import subprocess
 
 from fixtures import SeedlogCluster, running, until
+from fixtures.probes import files_containing
 from relocation.workload import FLAGS, RECORD_BYTES, Writer
 
 LIVE_RECORDS = (int(os.environ.get("LIVE_MIB", "256")) << 20) // RECORD_BYTES
@@ -16,7 +17,7 @@ def test_no_file_has_the_deleted_topic_and_each_live_record_keeps_its_offset():
     with SeedlogCluster(3, FLAGS) as cluster:
         write_and_delete(cluster)
         before = digests(cluster)
-        assert len(files_with_secret(cluster)) >= 3
+        assert len(files_containing(cluster, SECRET)) >= 3
 
         leader = cluster.wait_until_ready()
         erase = [cluster.program, "cluster", "erase-deleted", "--yes", f"--addr={leader.address}"]
@@ -29,7 +30,7 @@ def test_no_file_has_the_deleted_topic_and_each_live_record_keeps_its_offset():
             leader.start()
             assert command.wait(1200) == 0
 
-        assert files_with_secret(cluster) == []
+        assert files_containing(cluster, SECRET) == []
         assert digests(cluster) == before
 
 
@@ -61,10 +62,3 @@ def digests(cluster):
         found.append((checksum, int(length)))
     assert sum(length for _, length in found) > LIVE_RECORDS * RECORD_BYTES
     return found
-
-
-def files_with_secret(cluster):
-    directories = [node.data_directory for node in cluster.nodes]
-    found = subprocess.run(["grep", "-rlF", SECRET, *directories], capture_output=True, text=True)
-    assert found.returncode in (0, 1), found.stderr
-    return found.stdout.splitlines()
