@@ -4,8 +4,10 @@ import contextlib
 from collections.abc import Callable
 
 from fixtures import SeedlogCluster
+from fixtures.tiering import evicted_ends
+from soak.jobs import JobQueue
 from soak.kafka_clients import Clients
-from soak.streams import RECORD_BYTES, Reader, Replayer, Stream
+from soak.streams import RECORD_BYTES, RackReader, Reader, Replayer, Stream
 from soak.supervisor import Supervisor
 from soak.visitors import Visitors
 
@@ -16,15 +18,20 @@ EVENT_BYTES_PER_SECOND = 3_000_000
 ARCHIVE_BYTES_PER_SECOND = 30_000
 RECORDS_PER_BATCH = 8
 EVENT_RETENTION_SECONDS = 120
+# The rest of the archive is only in the bucket.
+LOCAL_ARCHIVE_SHARE = 0.25
 
 
 class AgedLoad:
-    """An archive that keeps everything and is replayed, events with a short retention, and short-lived clients."""
+    """A tiered archive that is replayed, events with a short retention, a job queue, and short-lived clients."""
 
     def __init__(self, cluster: SeedlogCluster, supervisor: Supervisor, clients: Clients, archive_bytes: int):
+        self.cluster = cluster
         self.supervisor = supervisor
         self.clients = clients
-        self.archive = Stream(cluster, clients, "archive", ARCHIVE_PARTITIONS, "retention.ms=-1")
+        local_bytes = int(archive_bytes * LOCAL_ARCHIVE_SHARE / ARCHIVE_PARTITIONS)
+        tiering = ["remote.storage.enable=true", f"local.retention.bytes={local_bytes}"]
+        self.archive = Stream(cluster, clients, "archive", ARCHIVE_PARTITIONS, "retention.ms=-1", *tiering)
         retention = f"retention.ms={EVENT_RETENTION_SECONDS * 1000}"
         self.events = Stream(cluster, clients, "events", EVENT_PARTITIONS, retention)
 
@@ -34,7 +41,9 @@ class AgedLoad:
 
         supervisor.until("the archive is filled", fill, clients.recovery_seconds, interval=0)
         self.replayer = Replayer(clients, self.archive)
-        self.follower = Reader(clients, self.events)
+        leader = cluster.wait_until_ready()
+        self.follower = RackReader(clients, self.events, next(node for node in cluster.nodes if node is not leader))
+        self.jobs = JobQueue(cluster, supervisor, clients)
         self.visitors = Visitors(cluster, clients)
 
     @contextlib.contextmanager
@@ -47,6 +56,7 @@ class AgedLoad:
                 self._writing(self.events, EVENT_BYTES_PER_SECOND),
                 repeating(self.replayer.step, 0),
                 repeating(self.visitors.visit, 1),
+                self.jobs.running(),
             ):
                 yield
             for stream in [self.archive, self.events]:
@@ -59,6 +69,11 @@ class AgedLoad:
 
     def check_records(self) -> None:
         """Call this after the load has stopped."""
+        self.jobs.check_records()
+        self.cluster.seedlog("tier", "verify", "--read")
+        print(f"Kafka: {self.follower.share_from_rack():.0%} of the events came from the reader's rack")
+        assert self.follower.share_from_rack() > 0.5
+
         reader = Reader(self.clients, self.archive)
 
         def read() -> bool:
@@ -69,7 +84,11 @@ class AgedLoad:
         for consumer in [reader.consumer, self.follower.consumer, self.replayer.consumer]:
             consumer.close()
 
-        totals = self._counters() | {"records in the archive": reader.checked, "replays": self.replayer.passes}
+        totals = self._counters() | {
+            "records in the archive": reader.checked,
+            "evicted records in the archive": sum(evicted_ends(self.cluster, "archive")),
+            "replays": self.replayer.passes,
+        }
         for name, total in totals.items():
             print(f"Kafka: {total} {name}")
             assert total > 0, f"the run had no {name}"
@@ -79,6 +98,7 @@ class AgedLoad:
             "events read": self.follower.checked,
             "records replayed": self.replayer.checked,
             "visits of short-lived clients": self.visitors.count,
+            "confirmed jobs": len(self.jobs.confirmed_at),
         }
 
     def _writing(self, stream: Stream, bytes_per_second: int):

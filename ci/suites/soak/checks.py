@@ -1,8 +1,6 @@
 """The checks of the gRPC load and of the nodes' logs, and the trimming of what has been checked."""
 
 import collections
-import contextlib
-import http.client
 import math
 
 from fixtures import SeedlogCluster, until
@@ -11,7 +9,6 @@ from soak.sampler import Sampler
 from soak.supervisor import Supervisor
 
 RECOVERY_SECONDS_MAX = 60
-HTTP_ERRORS = (OSError, http.client.HTTPException)
 
 
 def trimming(cluster: SeedlogCluster, supervisor: Supervisor, load: Load, sampler: Sampler, retained_seconds: float):
@@ -21,8 +18,7 @@ def trimming(cluster: SeedlogCluster, supervisor: Supervisor, load: Load, sample
         end_offsets.append(load.end_offset())
         if sampler.is_calm():
             first_offset = min(end_offsets[0], load.consumed_offset())
-            with contextlib.suppress(*HTTP_ERRORS):
-                cluster.nodes[0].http("/v1/topics/default/trim", {"first_offset": first_offset})
+            cluster.try_seedlog("topic", "trim", "default", first_offset, "--yes")
 
     return supervisor.repeating(trim, sampler.interval)
 

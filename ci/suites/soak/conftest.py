@@ -25,7 +25,7 @@ def seconds(text: str) -> int:
 def pytest_addoption(parser):
     parser.addoption("--time", type=seconds, default="8m", help="the length of the run, such as 8m or 2h")
     parser.addoption("--dir", type=Path, help="a new directory for all files (default: below target/soak)")
-    parser.addoption("--gib", type=float, default=5, help="the old records on each node of the aged cluster, in GiB")
+    parser.addoption("--gib", type=float, default=5, help="the archive of the aged cluster, in GiB")
 
 
 def pytest_configure():

@@ -8,6 +8,8 @@ import time
 from confluent_kafka import Producer
 
 from fixtures import Node, SeedlogCluster, cloud
+from fixtures.bucket import SeaweedFs
+from soak.kafka_clients import Clients
 from soak.supervisor import Supervisor
 
 NOTICE_SECONDS_MAX = 60
@@ -17,8 +19,12 @@ FILL_SECONDS_MAX = 900
 class Incidents:
     """An incident lasts for `seconds` after `seedlog status` has reported it."""
 
-    def __init__(self, cluster: SeedlogCluster, supervisor: Supervisor, seconds: float):
+    def __init__(
+        self, cluster: SeedlogCluster, bucket: SeaweedFs, clients: Clients, supervisor: Supervisor, seconds: float
+    ):
         self.cluster = cluster
+        self.bucket = bucket
+        self.clients = clients
         self.supervisor = supervisor
         self.seconds = seconds
 
@@ -47,10 +53,15 @@ class Incidents:
         self._expect_in_status(f"{node.name} (", "has a problem", "2 of 3 nodes ready")
         node.process.send_signal(signal.SIGCONT)
 
+    def stop_the_bucket(self) -> None:
+        """docs/guides/runbook.md: after an outage, the nodes recover by themselves."""
+        with self.bucket.stopped():
+            self._expect_in_status("tiered storage cannot be used")
+
     def fill_the_disks(self) -> None:
         """docs/guides/disks.md: delete records."""
         self.cluster.seedlog("topic", "create", "runaway")
-        producer = Producer({"bootstrap.servers": self.cluster.brokers, "message.timeout.ms": 10_000, "log_level": 0})
+        producer = Producer(self.clients.settings | {"message.timeout.ms": 10_000, "log_level": 0})
 
         def write() -> None:
             for _ in range(16):
@@ -88,6 +99,6 @@ def status(cluster: SeedlogCluster) -> str:
 
 
 def is_healthy(cluster: SeedlogCluster) -> bool:
-    """Whether `seedlog status` has neither a problem nor a warning about a disk."""
+    """Whether `seedlog status` has neither a problem nor a warning."""
     result = cluster.try_seedlog("status")
     return result.returncode == 0 and not result.stderr and b"3 of 3 nodes ready" in result.stdout

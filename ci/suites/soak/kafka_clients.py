@@ -3,7 +3,7 @@
 import contextlib
 import logging
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
@@ -31,7 +31,9 @@ class Clients:
     `recovery_seconds`, which must cover a fault and several of the client's timeouts.
     """
 
-    def __init__(self, cluster: SeedlogCluster, partitions: int, recovery_seconds: float):
+    def __init__(
+        self, cluster: SeedlogCluster, partitions: int, recovery_seconds: float, login: Mapping[str, str] = {}
+    ):
         self.partitions = range(partitions)
         self.recovery_seconds = recovery_seconds
 
@@ -39,7 +41,7 @@ class Clients:
         handler.setFormatter(logging.Formatter("%(asctime)s %(message)s"))
         logger = logging.Logger("kafka")
         logger.addHandler(handler)
-        self.settings = CONNECTION | {"bootstrap.servers": cluster.brokers, "logger": logger}
+        self.settings = CONNECTION | {"bootstrap.servers": cluster.brokers, "logger": logger, **login}
 
     def idempotent_producer(self) -> Producer:
         """The producer retries forever, so each failed delivery is a bug."""
@@ -55,10 +57,10 @@ class Clients:
         """Reads each partition from its offset with a new consumer."""
         consumer = self.consumer("unused", {"enable.partition.eof": True})
         deadline = time.monotonic() + self.recovery_seconds
-        unfinished = set(self.partitions)
+        unfinished = set(range(len(offsets)))
 
         with contextlib.closing(consumer):
-            consumer.assign([TopicPartition(topic, partition, offsets[partition]) for partition in self.partitions])
+            consumer.assign([TopicPartition(topic, partition, offset) for partition, offset in enumerate(offsets)])
             while unfinished:
                 assert time.monotonic() < deadline, f"no end of {topic} in the partitions {unfinished}"
                 message = consumer.poll(1)

@@ -1,10 +1,10 @@
 """The load from Kafka clients, and the evidence that each part of it makes progress."""
 
 import contextlib
+import json
 from collections.abc import Callable
 
 from fixtures import SeedlogCluster
-from fixtures.topics import describe_topic
 from soak.kafka_clients import Clients
 from soak.pipeline import INPUT, OUTPUT, Source, Verifier, Worker
 from soak.supervisor import Supervisor
@@ -86,8 +86,8 @@ class KafkaLoad:
 
     def _offsets(self, topic: str, field: str) -> list[int]:
         def describe() -> dict | None:
-            with contextlib.suppress(OSError):
-                return describe_topic(self.cluster, topic)
+            with contextlib.suppress(RuntimeError):
+                return json.loads(self.cluster.seedlog("topic", "describe", topic, "--output=json"))
 
         description = self._until(f"a node describes {topic}", describe)
         return [partition[field] for partition in description["partitions"]]

@@ -1,11 +1,13 @@
 """Topics of numbered records, whose content follows from their position. So a reader can check each one."""
 
+import json
 import random
 import time
+from collections.abc import Mapping
 
 from confluent_kafka import KafkaError, Message, TopicPartition
 
-from fixtures import SeedlogCluster
+from fixtures import Node, SeedlogCluster
 from soak.kafka_clients import BACKLOG_RECORDS_MAX, Clients, poll_for, raise_error
 
 RECORD_BYTES = 8192
@@ -55,11 +57,11 @@ class Stream:
 class Reader:
     """Reads a stream from its first record, and fails at one that is wrong, missing or repeated."""
 
-    def __init__(self, clients: Clients, stream: Stream):
+    def __init__(self, clients: Clients, stream: Stream, settings: Mapping[str, object] = {}):
         self.stream = stream
         # Without the last setting, librdkafka pauses for a second whenever its queue is full.
-        settings = {"auto.offset.reset": "error", "fetch.queue.backoff.ms": 20}
-        self.consumer = clients.consumer("unused", settings)
+        defaults = {"auto.offset.reset": "error", "fetch.queue.backoff.ms": 20}
+        self.consumer = clients.consumer("unused", {**defaults, **settings})
         self.checked = 0
         self.rewind()
 
@@ -83,6 +85,23 @@ class Reader:
 
     def has_reached(self, offsets: list[int]) -> bool:
         return all(own >= wanted for own, wanted in zip(self.next_offsets, offsets, strict=True))
+
+
+class RackReader(Reader):
+    """Reads in the rack of `node`, which has the node's name."""
+
+    def __init__(self, clients: Clients, stream: Stream, node: Node):
+        self.node = node
+        self.brokers: list[dict] = []
+        settings = {"client.rack": node.name, "statistics.interval.ms": 30_000, "stats_cb": self._note_statistics}
+        super().__init__(clients, stream, settings)
+
+    def share_from_rack(self) -> float:
+        own = [broker for broker in self.brokers if broker["nodename"].endswith(f":{self.node.port}")]
+        return sum(broker["rxbytes"] for broker in own) / sum(broker["rxbytes"] for broker in self.brokers)
+
+    def _note_statistics(self, statistics: str) -> None:
+        self.brokers = list(json.loads(statistics)["brokers"].values())
 
 
 class Replayer(Reader):

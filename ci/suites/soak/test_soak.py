@@ -1,19 +1,13 @@
 """Three nodes run under load and faults for a long time."""
 
 import contextlib
+import http.client
 import itertools
 import time
 
 from fixtures import Node, SeedlogCluster
 from fixtures.faults import enable_faults, injected
-from soak.checks import (
-    HTTP_ERRORS,
-    RECOVERY_SECONDS_MAX,
-    check_progress,
-    check_records,
-    stop_and_compare_logs,
-    trimming,
-)
+from soak.checks import RECOVERY_SECONDS_MAX, check_progress, check_records, stop_and_compare_logs, trimming
 from soak.kafka_clients import Clients
 from soak.kafka_load import KafkaLoad
 from soak.load import Load
@@ -78,7 +72,7 @@ def inject_faults(
         with sampler.during_fault(fault if fault == "full everywhere" else f"{fault} {node.name}"):
             print(f"{time.strftime('%T')} {sampler.last_fault}")
             if cycle % 2 == 0:
-                with contextlib.suppress(*HTTP_ERRORS):
+                with contextlib.suppress(OSError, http.client.HTTPException):
                     cluster.transfer_leadership(node)
             inject(cluster, supervisor, node, fault)
 
