@@ -11,23 +11,37 @@ import pytest
 from fixtures import STABLE_LEADER, Node, SeedlogCluster, run, running
 from fixtures.apps.waiting import PATIENCE, eventually, eventually_equal, wait_for_growth
 from fixtures.background import repeating
+from fixtures.bucket import s3_server
 from fixtures.compaction import read_updates, table_of
+from fixtures.libraries import confluent
 from fixtures.lines import assert_same_lines
 from fixtures.pipelines.bank import BALANCES, OUTPUTS, STREAMS, Bank
 from fixtures.pipelines.client import Client
 from fixtures.pipelines.events import Events
 from fixtures.seedlog_cluster import SECURITY_FILES
-from upgrade.workers import GROUP, Workers
+from fixtures.share_groups import FROM_THE_START, describe, lag
+from fixtures.tiering import evicted_ends
+from upgrade.workers import GROUP, SHARE_GROUP, Workers
 
 CURRENT = os.environ["SEEDLOG"]
 PREVIOUS = os.environ["SEEDLOG_PREVIOUS"]
 PASSWORD = "the password of the bank"
 # Small segments make the nodes purge, relocate and write checkpoints during the test.
 FLAGS = [STABLE_LEADER, "--passwords", "--segment-bytes-max=1MiB"]
+TIER = "--tier=s3://archive/tier"
+TIERED_TOPICS = ["events", "transfers", *OUTPUTS]
 
 
 @pytest.fixture
-def cluster(monkeypatch):
+def bucket(tmp_path, monkeypatch):
+    with s3_server(tmp_path, "archive") as server:
+        for name, value in server.environment().items():
+            monkeypatch.setenv(name, value)
+        yield
+
+
+@pytest.fixture
+def cluster(bucket, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setenv("SEEDLOG", PREVIOUS)
         cluster = SeedlogCluster(3, FLAGS, policy="")
@@ -46,13 +60,7 @@ def single_node_beside(cluster: SeedlogCluster) -> SeedlogCluster:
 
 
 def login(cluster: SeedlogCluster) -> dict[str, str]:
-    return {
-        "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(cluster.certs / "ca.pem"),
-        "sasl.mechanism": "SCRAM-SHA-512",
-        "sasl.username": "bank",
-        "sasl.password": PASSWORD,
-    }
+    return confluent.password(str(cluster.certs / "ca.pem"), "bank", PASSWORD)
 
 
 def streams_command(cluster: SeedlogCluster) -> list:
@@ -105,8 +113,15 @@ class Operator:
             eventually("the cluster is healthy", lambda: self.cluster.try_seedlog("status").returncode == 0)
 
 
-def describe_group(cluster: SeedlogCluster) -> dict:
-    return json.loads(cluster.seedlog("group", "describe", GROUP, "--output=json"))
+def enable_tiering(operator: Operator) -> None:
+    """Follows docs/guides/tiering.md. Records stay on the disks for longer than a backup takes."""
+    cluster = operator.cluster
+    for node in cluster.nodes:
+        node.command.append(TIER)
+        operator.restart(node, CURRENT)
+    for topic in TIERED_TOPICS:
+        cluster.seedlog("topic", "set", topic, "--local-max-age=30s", "--config=segment.ms=1000", "--yes")
+    eventually("each topic has evicted records", lambda: all(any(evicted_ends(cluster, it)) for it in TIERED_TOPICS))
 
 
 def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, start):
@@ -147,13 +162,23 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
                     member.close()
                     own = member.enter_context(workers.member("consumer"))
                     eventually("the new member reads", lambda: own)
-                assert describe_group(cluster)["protocol"] == "consumer"
+                assert describe(cluster, GROUP)["protocol"] == "consumer"
+                wait_for_progress()
+
+                enable_tiering(operator)
+                wait_for_progress()
+                cluster.seedlog("group", "set", SHARE_GROUP, FROM_THE_START)
+                members.append(stack.enter_context(contextlib.ExitStack()))
+                members[-1].enter_context(workers.share_member(cluster.brokers, login(cluster)))
+                wait_for_growth("the share group works", lambda: len(workers.accepted))
                 wait_for_progress()
 
         bank.check_receipts_and_entries()
         bank.check_balances()
         eventually("the group has all events", lambda: set(workers.processed) >= set(events.sent))
         assert_same_lines(sorted(workers.processed), sorted(events.sent))
+        eventually("the share group has finished all events", lambda: lag(cluster, SHARE_GROUP) == 0)
+        assert set(workers.accepted) == set(events.sent)
         streams.stop()
         for member in members:
             member.close()
@@ -165,10 +190,13 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
 
         operator.take_backup()
         restored = single_node_beside(cluster)
+        restored.nodes[0].command.append(TIER)
         run(CURRENT, "backup", "verify", operator.backup)
         run(CURRENT, "backup", "restore", operator.backup, restored.nodes[0].data_directory)
         with restored:
             assert_same_contents(cluster, restored)
+            assert describe(restored, SHARE_GROUP)["share"] == describe(cluster, SHARE_GROUP)["share"]
+            assert lag(restored, SHARE_GROUP) == 0
             with contextlib.closing(Client(restored, login(cluster))) as reader:
                 eventually_equal(
                     "the offsets", lambda: reader.committed_offsets(GROUP, "events"), client.end_offsets("events")
@@ -188,6 +216,6 @@ def restore_with_previous_release(cluster: SeedlogCluster, backup: Path) -> Seed
 
 
 def assert_same_contents(original: SeedlogCluster, copy: SeedlogCluster) -> None:
-    for topic in "events", "transfers", *OUTPUTS:
+    for topic in TIERED_TOPICS:
         assert_same_lines(read_updates(copy, topic), read_updates(original, topic))
     assert table_of(read_updates(copy, BALANCES)) == table_of(read_updates(original, BALANCES))

@@ -1,12 +1,13 @@
-"""A consumer group whose members can be replaced one at a time."""
+"""A consumer group whose members can be replaced one at a time, and a share group."""
 
 import contextlib
 
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, ShareConsumer
 
 from fixtures.background import repeating
 
 GROUP = "workers"
+SHARE_GROUP = "job-workers"
 
 
 class Workers:
@@ -15,6 +16,7 @@ class Workers:
     def __init__(self, connection: dict):
         self.connection = connection
         self.processed: list[str] = []
+        self.accepted: list[str] = []
 
     @contextlib.contextmanager
     def member(self, protocol: str):
@@ -32,3 +34,13 @@ class Workers:
             consumer.subscribe(["events"])
             with repeating(poll, pause_seconds=0):
                 yield own
+
+    @contextlib.contextmanager
+    def share_member(self, brokers: str, login: dict):
+        def poll() -> None:
+            self.accepted += [message.value().decode() for message in consumer.poll(0.1)]
+
+        with ShareConsumer({"bootstrap.servers": brokers, "group.id": SHARE_GROUP, **login}) as consumer:
+            consumer.subscribe(["events"])
+            with repeating(poll, pause_seconds=0):
+                yield
