@@ -10,18 +10,23 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
-from fixtures import SeedlogCluster
+from confluent_kafka import AcknowledgeType
+
+from fixtures import SeedlogCluster, share_groups, until
 from fixtures.bucket import s3_server
+from fixtures.issuer import Issuer
 from fixtures.raw.commits import commit_all
 from fixtures.raw.connection import Request, call_all, checked
 from fixtures.raw.partitions import chunks, create_topics
-from fixtures.raw.protocol import ask, connect
+from fixtures.raw.protocol import ask, connect, succeeded
+from fixtures.raw.sasl import try_token
 from fixtures.tiering import EVICT_ALL, TieredCluster
 
 from .timer import Timer
 
 FLAGS = ["--memory=4GiB", "--scrub-rate=0"]
 RECORDS_PER_PARTITION = 100
+JOBS_PER_PARTITION = 20
 PAGE_RECORDS = 1000
 MATCH = "status = PAID"
 # `doctor` exits with 1 if it has a finding.
@@ -43,6 +48,18 @@ def tiered_node() -> Iterator[SeedlogCluster]:
         s3_server(Path(directory), "archive") as server,
         TieredCluster(1, server, "s3://archive/tier", FLAGS) as cluster,
     ):
+        yield cluster
+
+
+class NodeWithIssuer(SeedlogCluster):
+    def __init__(self, issuer: Issuer):
+        super().__init__(1, [*FLAGS, *issuer.seedlog_flags()], policy="")
+        self.issuer = issuer
+
+
+@contextlib.contextmanager
+def node_with_issuer() -> Iterator[SeedlogCluster]:
+    with Issuer() as issuer, NodeWithIssuer(issuer) as cluster:
         yield cluster
 
 
@@ -255,6 +272,67 @@ def evicted_partitions(timer: Timer) -> list[dict]:
     return json.loads(timer.request("GET", "/v1/topics/orders"))["partitions"]
 
 
+def finish_jobs(timer: Timer, group: str, count: int, verdict: AcknowledgeType) -> None:
+    timer.cluster.seedlog("group", "set", group, share_groups.FROM_THE_START)
+    with share_groups.worker(timer.cluster.brokers, group, "jobs", {"max.poll.records": 500}) as worker:
+        done = 0
+        while done < count:
+            done += len(share_groups.work(worker, lambda _: verdict))
+    until("all jobs are finished", lambda: share_groups.lag(timer.cluster, group) == 0, 600, interval=1)
+
+
+def jobs(timer: Timer, size: int) -> None:
+    timer.cluster.seedlog("topic", "create", "jobs", "--partitions", size)
+    count = size * JOBS_PER_PARTITION
+    keyed = b"".join(b"%d:%d\n" % (job, job) for job in range(count))
+    timer.cluster.seedlog("produce", "-t", "jobs", "-K", ":", input=keyed)
+    with timer.timed("accepting all jobs"):
+        finish_jobs(timer, "workers", count, AcknowledgeType.ACCEPT)
+    share_groups.create_dead_letter_topic(timer.cluster, "rejecters")
+    with timer.timed("rejecting all jobs, with dead letters"):
+        finish_jobs(timer, "rejecters", count, AcknowledgeType.REJECT)
+
+    timer.command("group describe", "workers")
+    timer.command("group seek --to start", "workers", "--yes")
+    timer.get("/v1/groups/workers", "/metrics")
+    mirror(timer)
+    timer.command("group delete", "workers", "--yes")
+
+
+def queues(timer: Timer, size: int) -> None:
+    share_groups.produce(timer.cluster, "jobs", 10)
+    names = [f"g{number}" for number in range(size)]
+    with timer.timed("`group set`, for each"):
+        for name in names:
+            timer.cluster.seedlog("group", "set", name, share_groups.FROM_THE_START)
+    with timer.timed("a worker joins, accepts ten jobs and leaves, for each"):
+        for name in names:
+            with share_groups.worker(timer.cluster.brokers, name, "jobs") as worker:
+                share_groups.finish(worker, 10)
+    timer.command("group list")
+    timer.get_pages("/v1/groups", size)
+    observe(timer)
+    back_up(timer)
+    mirror(timer)
+
+
+def tokens(timer: Timer, size: int) -> None:
+    assert isinstance(timer.cluster, NodeWithIssuer)
+    timer.cluster.seedlog("acl", "allow", "*", "--operation=describe", "--topic=default")
+    signed = [timer.cluster.issuer.token(f"u{number}") for number in range(size)]
+    with contextlib.ExitStack() as stack:
+        with timer.timed("connecting and logging in over Kafka's protocol"):
+            sockets = [stack.enter_context(connect(timer.node, timer.cluster.tls_context())) for _ in signed]
+            assert all(map(succeeded, map(try_token, sockets, signed, strict=True)))
+        with timer.timed("renewing the logins"):
+            assert all(map(succeeded, map(try_token, sockets, signed, strict=True)))
+        timer.command("client list")
+        timer.get("/metrics")
+    with timer.timed("`GET /v1/topics/default`, with each token"):
+        for token in signed:
+            timer.request("GET", "/v1/topics/default", headers={"Authorization": f"Bearer {token}"})
+
+
 @dataclass(frozen=True)
 class Subject:
     run: Callable[[Timer, int], None]
@@ -271,4 +349,7 @@ SUBJECTS = {
     "rules": Subject(rules, 200, "ACLs", secured_node),
     "connections": Subject(connections, 100, "transactions and connections"),
     "tier": Subject(tier, 100, "tiered partitions", tiered_node),
+    "jobs": Subject(jobs, 100, f"partitions of {JOBS_PER_PARTITION} jobs"),
+    "queues": Subject(queues, 50, "share groups"),
+    "tokens": Subject(tokens, 200, "users with tokens", node_with_issuer),
 }

@@ -5,7 +5,7 @@ import http.client
 import json
 import resource
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -70,8 +70,8 @@ class Timer:
             raise RuntimeError(f"seedlog {title} printed {printed} lines instead of {lines}")
         cost.command_mib = int(memory_file.read_text()) / 1024
 
-    def request(self, method: str, path: str, body: dict | None = None) -> bytes:
-        self.connection.request(method, path, None if body is None else json.dumps(body))
+    def request(self, method: str, path: str, body: dict | None = None, headers: Mapping[str, str] = {}) -> bytes:
+        self.connection.request(method, path, None if body is None else json.dumps(body), headers)
         response = self.connection.getresponse()
         content = response.read()
         if response.status >= 300:
