@@ -45,8 +45,8 @@ impl FeatureLevel {
                  own share of the cluster's limits",
             ),
             FeatureLevel::V0_3 => Some(
-                "you can use tiered storage, deleted records are erased from the disks by a deadline, and topics keep \
-                 their declared replication factor",
+                "you can use tiered storage and share groups, deleted records are erased from the disks by a deadline, \
+                 and topics keep their declared replication factor",
             ),
             _ => None,
         }
