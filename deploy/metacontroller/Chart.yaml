@@ -2,7 +2,7 @@ apiVersion: v2
 name: metacontroller
 description: Creates a Kubernetes service for each pod of seedlog
 type: application
-version: 0.3.0-dev
+version: 0.3.0
 # The version of seedlog, and the default tag of its image.
-appVersion: 0.3.0-dev
+appVersion: 0.3.0
 kubeVersion: ">=1.25.0-0"

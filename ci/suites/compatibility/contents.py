@@ -8,6 +8,7 @@ from confluent_kafka import admin as kafka
 
 from fixtures import SeedlogCluster
 from fixtures.libraries import confluent
+from fixtures.share_groups import describe
 
 SECONDS_MAX = 60
 
@@ -31,6 +32,9 @@ def contents(cluster: SeedlogCluster) -> dict:
         "users": sorted(admin.describe_user_scram_credentials().result()),
         "acls": acls(admin),
         "quotas": quotas(cluster),
+        "replication_factors": {name: replication_factor(cluster, name) for name in topics},
+        "share_groups": share_groups(cluster),
+        "erasure_delay_ms": json.loads(cluster.seedlog("cluster", "erasure", "--output=json"))["delay_ms"],
     }
 
 
@@ -81,3 +85,14 @@ def quotas(cluster: SeedlogCluster) -> list[dict]:
     fields = ["user", "client_id", "producer_byte_rate", "consumer_byte_rate"]
     listed = json.loads(cluster.seedlog("quota", "list", "--output=json"))["quotas"]
     return [{field: quota[field] for field in fields} for quota in listed]
+
+
+def replication_factor(cluster: SeedlogCluster, topic: str) -> int | None:
+    return json.loads(cluster.seedlog("topic", "describe", topic, "--output=json"))["declared_replication_factor"]
+
+
+def share_groups(cluster: SeedlogCluster) -> dict[str, dict]:
+    listed = json.loads(cluster.seedlog("group", "list", "--output=json"))
+    described = [describe(cluster, group["name"]) for group in listed if group["protocol"] == "share"]
+    counters = ["settings", "redelivered_records", "given_up_records"]
+    return {it["name"]: {"lag": it["lag"]} | {name: it["share"][name] for name in counters} for it in described}

@@ -1,29 +1,35 @@
 """Records the fixture of a new release: `ci/suite compatibility/record_release.py`.
 
-The fixture is an archive with a data directory and a backup, a JSON file with what the release itself served, and a
-text file that lists its public API and its stored types.
+The fixture is an archive with a data directory, a backup and the objects of tiered storage, a JSON file with what the
+release itself served, and a text file that lists its public API and its stored types.
 """
 
 import json
 import tarfile
 from pathlib import Path
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import AcknowledgeType, Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from compatibility.contents import SECONDS_MAX, as_root, committed_records, contents
 from compatibility.public_api import public_api
 from fixtures import SeedlogCluster, until
+from fixtures.share_groups import FROM_THE_START, create_dead_letter_topic, lag, produce, work, worker
+from fixtures.tiering import EVICT_ALL, TieredCluster
 
 RELEASES = Path(__file__).parent / "releases"
 PASSWORD = "only-for-this-fixture"
 # The state of the first period is read from a checkpoint, because its entries are purged. The second keeps its entries.
 PERIODS = ["early", "late"]
 TOPIC_DEFAULTS = {"early": "--max-age=30d", "late": "--max-message-bytes=2MiB"}
+ERASURE_DELAYS = {"early": "20d", "late": "25d"}
 SEGMENT_BYTES = 64 << 10
+UNFINISHED_JOBS = [2, 5]
 
 
-def test_record_the_fixture_of_this_version():
-    with SeedlogCluster(1, ["--passwords", f"--segment-bytes-max={SEGMENT_BYTES}"], policy="") as cluster:
+def test_record_the_fixture_of_this_version(bucket):
+    flags = ["--passwords", f"--segment-bytes-max={SEGMENT_BYTES}"]
+    with TieredCluster(1, bucket, "s3://archive/recorded", flags, policy="") as cluster:
         version = cluster.seedlog("--version").decode().split()[1]
         archive = RELEASES / f"{version}.tar.gz"
         assert not archive.exists(), "the fixture of a release never changes"
@@ -39,19 +45,21 @@ def test_record_the_fixture_of_this_version():
 
         served = json.dumps(contents(cluster), indent=2, sort_keys=True)
         cluster.kill()
+        bucket.download("archive/recorded", cluster.directory / "bucket")
 
         (RELEASES / f"{version}.json").write_text(served + "\n")
         (RELEASES / f"{version}.txt").write_text("\n".join(sorted(public_api())) + "\n")
         with tarfile.open(archive, "w:gz") as tar:
             tar.add(cluster.nodes[0].data_directory, "data", filter=without_reserve)
             tar.add(backup, "backup")
+            tar.add(cluster.directory / "bucket", "bucket")
 
 
 def without_reserve(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
     return None if file.name.endswith("seedlog.reserve") else file
 
 
-def write_period(cluster: SeedlogCluster, period: str) -> None:
+def write_period(cluster: TieredCluster, period: str) -> None:
     cluster.seedlog("user", "add", period, "--password-stdin", input=PASSWORD.encode())
     cluster.seedlog("acl", "allow", period, "--consume", "--topic", f"{period}.*", "--group", "*")
     cluster.seedlog("produce", "-m", period)
@@ -62,7 +70,10 @@ def write_period(cluster: SeedlogCluster, period: str) -> None:
     write_transactions(cluster, period)
     write_both_timestamp_types(cluster, f"{period}.clicks")
     read_with_consumer_protocol(cluster, f"{period}.shipping", f"{period}.orders")
+    write_tiered(cluster, f"{period}.archive")
+    work_on_jobs(cluster, f"{period}.workers", f"{period}.jobs")
 
+    cluster.seedlog("cluster", "erasure", f"--delay={ERASURE_DELAYS[period]}", "--yes")
     cluster.seedlog("quota", "set", "--for-user", period, "--producer-rate=10MiB", "--consumer-rate=20MiB")
     cluster.seedlog("topic", "defaults", TOPIC_DEFAULTS[period], "--yes")
 
@@ -119,6 +130,32 @@ def read_with_consumer_protocol(cluster: SeedlogCluster, group: str, topic: str)
     with Consumer(as_root(cluster) | options | {"auto.offset.reset": "earliest"}) as consumer:
         consumer.subscribe([topic])
         assert len(consumer.consume(5, SECONDS_MAX)) == 5
+
+
+def write_tiered(cluster: TieredCluster, topic: str) -> None:
+    """The first object has a trimmed record, and the last record is only on the disk."""
+    cluster.seedlog("topic", "create", topic, *EVICT_ALL)
+    for _ in range(3):
+        produce(cluster, topic, 3)
+        cluster.wait_until_evicted(topic)
+    cluster.seedlog("topic", "trim", topic, 1, "--yes")
+    cluster.seedlog("topic", "set", topic, "--local-max-age=1d", "--config=segment.ms=3600000", "--yes")
+    produce(cluster, topic, 1)
+
+
+def work_on_jobs(cluster: SeedlogCluster, group: str, topic: str) -> None:
+    """The topic has a replication factor."""
+    admin = AdminClient(as_root(cluster))
+    admin.create_topics([NewTopic(topic, 1, 1)])[topic].result()
+    cluster.seedlog("group", "set", group, FROM_THE_START, "-cshare.delivery.count.limit=7")
+    create_dead_letter_topic(cluster, group)
+    produce(cluster, topic, 10)
+
+    verdicts = dict.fromkeys(UNFINISHED_JOBS, AcknowledgeType.RELEASE) | {7: AcknowledgeType.REJECT}
+    with worker(cluster.brokers, group, topic, as_root(cluster)) as consumer:
+        jobs = until("jobs arrive", lambda: work(consumer, lambda job: verdicts.get(job, AcknowledgeType.ACCEPT)))
+        assert jobs == list(range(10))
+    until("the letter is written", lambda: lag(cluster, group) == len(UNFINISHED_JOBS))
 
 
 def purge_current_segment(cluster: SeedlogCluster, backup: Path) -> None:

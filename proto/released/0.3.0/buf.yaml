@@ -1,0 +1,2 @@
+# Only so that buf takes it for something of its own.
+version: v2
