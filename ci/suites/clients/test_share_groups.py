@@ -216,3 +216,14 @@ def test_jobs_that_are_trimmed_while_they_are_locked_leave_the_disk_and_get_no_c
         until("all jobs are finished", lambda: lag(cluster, "workers") == 0)
         assert secret.encode() not in cluster.seedlog("consume", "-t", letters)
         assert files_containing(cluster, secret) == []
+
+
+def test_jobs_that_are_trimmed_count_at_once_and_only_once(cluster, group, topic):
+    produce(cluster, topic, 10)
+    cluster.seedlog("group", "seek", group, "-t", topic, "--to=start", "--yes")
+    cluster.seedlog("topic", "trim", topic, 7, "--yes")
+    assert describe(cluster, group)["share"]["trimmed_records"] == 7
+
+    with worker(cluster.brokers, group, topic) as consumer:
+        assert finish(consumer, 3) == [7, 8, 9]
+    assert describe(cluster, group)["share"]["trimmed_records"] == 7

@@ -26,7 +26,7 @@ pub fn describe(name: &str, group: &groups::Group, topics: &Topics, may_see: imp
     let membership = match &group.members {
         Members::Classic(generation) => describe_generation(generation),
         Members::Consumer(table) => describe_table(table),
-        Members::Share(queue) => describe_queue(queue),
+        Members::Share(queue) => describe_queue(queue, group.trimmed_jobs(topics)),
     };
     Group {
         name: name.to_owned(),
@@ -68,7 +68,7 @@ fn describe_table(table: &MemberTable) -> Group {
     }
 }
 
-fn describe_queue(queue: &Queue) -> Group {
+fn describe_queue(queue: &Queue, trimmed_records: u64) -> Group {
     let members = queue.members.iter().map(|(id, member)| GroupMember {
         id: id.to_string(),
         client_id: member.client_id.clone(),
@@ -78,7 +78,7 @@ fn describe_queue(queue: &Queue) -> Group {
     let share = ShareGroup {
         redelivered_records: queue.counts.redelivered,
         given_up_records: queue.counts.given_up,
-        trimmed_records: queue.counts.trimmed,
+        trimmed_records,
         letters_due: queue.letters_due() as u64,
         ..ShareGroup::default()
     };

@@ -88,7 +88,11 @@ pub async fn claim(args: ClaimArgs, format: Output) -> Exit {
     }
 
     let url = node.client.claim_tier().await.map_err(|error| Failure::change(&node.addr, error))?;
-    output::change(format, &json!({ "folder_url": url }), &format!("this cluster has claimed {url}\n"))
+    let text = format!(
+        "this cluster has claimed {url}\n\
+         the objects were only listed; run `seedlog tier verify --read` before you delete another copy of them\n"
+    );
+    output::change(format, &json!({ "folder_url": url }), &text)
 }
 
 async fn run_verification(node: &RespondingNode, read: bool) -> Result<VerifyTierResponse, Failure> {

@@ -6,6 +6,7 @@ use seedlog_api::v1::{Certainty, Finding};
 use seedlog_broker::{TierDuty, TierStatus};
 
 const DISKS_FILL: &str = "the disks fill up meanwhile, and then all topics refuse writes";
+const BUCKET_GROWS: &str = "remove this cause; until then, they stay in the bucket";
 
 /// The status without the problems of a bucket that no topic needs.
 pub fn relevant_status(service: &Service) -> TierStatus {
@@ -27,9 +28,7 @@ pub fn findings(service: &Service) -> Vec<Finding> {
             TierDuty::Read => ("TIER_READ_FAILED", "a read of evicted records has failed", "its consumer waits"),
             TierDuty::Upload => ("TIER_UPLOAD_BLOCKED", "records wait for their upload", DISKS_FILL),
             TierDuty::Expiry => ("TIER_EVICTION_BLOCKED", "objects cannot be evicted or trimmed", DISKS_FILL),
-            TierDuty::Deletion => {
-                ("TIER_DELETION_BLOCKED", "trimmed objects cannot be deleted", "they stay in the bucket meanwhile")
-            }
+            TierDuty::Deletion => ("TIER_DELETION_BLOCKED", "trimmed objects cannot be deleted", BUCKET_GROWS),
         };
         finding(reason, Certainty::Certain, format!("{what}: {failure}"), advice)
     };

@@ -8,6 +8,7 @@ use crate::service::Service;
 use seedlog_api::v1::{ConsumerStatus, GroupTopic};
 use seedlog_state::groups::queue::Queue;
 use seedlog_state::groups::{Group, Members};
+use seedlog_state::topics::Topics;
 
 /// The maximum number of series per metric. Groups with members come first, so abandoned groups cannot displace them.
 pub const SERIES_MAX: usize = 500;
@@ -27,7 +28,7 @@ pub fn add(page: &mut MetricsPage, service: &Service, diagnostics: &Diagnostics)
     page.gauges("group_members", "Members of a group", ["group"], per_group(|it| it.len() as u64));
     let help = "The generation of a group. Each rebalance adds 1, and with the consumer protocol each of its steps";
     page.gauges("group_generation", help, ["group"], per_group(|it| it.epoch().into()));
-    add_queues(page, service, &visible);
+    add_queues(page, service, &visible, &topics);
 
     let series = visible.iter().flat_map(|(name, group)| {
         let described = describe(name, group, &topics, |topic| shows_all || service.may_see_topic(topic));
@@ -54,7 +55,7 @@ pub fn add(page: &mut MetricsPage, service: &Service, diagnostics: &Diagnostics)
     page.gauges("group_uncommitted_partitions", help, ["group", "topic"], known(|it| Some(it.uncommitted_partitions)));
 }
 
-fn add_queues(page: &mut MetricsPage, service: &Service, groups: &[(&str, &Group)]) {
+fn add_queues(page: &mut MetricsPage, service: &Service, groups: &[(&str, &Group)], topics: &Topics) {
     let per_queue = |value: fn(&Queue) -> u64| {
         groups.iter().filter_map(move |(name, group)| Some(([name.to_string()], value(group.members.queue()?))))
     };
@@ -63,7 +64,9 @@ fn add_queues(page: &mut MetricsPage, service: &Service, groups: &[(&str, &Group
     let help = "Records that a share group has rejected, or delivered too often";
     page.counters("group_given_up_records", help, ["group"], per_queue(|it| it.counts.given_up));
     let help = "Records that were deleted before a share group had finished them";
-    page.counters("group_trimmed_records", help, ["group"], per_queue(|it| it.counts.trimmed));
+    let queues = groups.iter().filter(|(_, group)| group.members.queue().is_some());
+    let trimmed = queues.map(|(name, group)| ([name.to_string()], group.trimmed_jobs(topics)));
+    page.gauges("group_trimmed_records", help, ["group"], trimmed);
     let help = "Given-up records of a share group that wait for their dead letter";
     page.gauges("group_letters_due", help, ["group"], per_queue(|it| it.letters_due() as u64));
     let locked =

@@ -13,7 +13,7 @@ pub use window::{RecordState, WINDOW_RECORDS_MAX, Window};
 
 use super::{Group, Groups, Members};
 use crate::codec;
-use crate::topics::{PartitionId, PartitionState};
+use crate::topics::{PartitionId, PartitionState, Topics};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -63,8 +63,8 @@ pub struct QueueCounts {
     /// Each failed delivery after which the record became available again.
     pub redelivered: u64,
     pub given_up: u64,
-    /// Deleted from the topic before they were finished.
-    pub trimmed: u64,
+    /// Deleted from the topic before they were finished. Only a settlement counts them; see [`Group::trimmed_jobs`].
+    trimmed: u64,
 }
 
 impl QueueMember {
@@ -129,6 +129,13 @@ impl Group {
         let mut window = self.stored_window(partition.id)?;
         window.advance(partition.first_offset);
         Some(window)
+    }
+
+    /// The records that were deleted before a share group had finished them, also since its last settlement.
+    pub fn trimmed_jobs(&self, topics: &Topics) -> u64 {
+        let settled = self.members.queue().map_or(0, |queue| queue.counts.trimmed);
+        let since_settlement = |id| Some(self.stored_window(id)?.advance(topics.partition(id)?.first_offset));
+        self.offsets.keys().copied().filter_map(since_settlement).fold(settled, u64::saturating_add)
     }
 
     fn stored_window(&self, partition: PartitionId) -> Option<Window> {
