@@ -34,7 +34,7 @@ def contents(cluster: SeedlogCluster) -> dict:
         "quotas": quotas(cluster),
         "replication_factors": {name: replication_factor(cluster, name) for name in topics},
         "share_groups": share_groups(cluster),
-        "erasure_delay_ms": json.loads(cluster.seedlog("cluster", "erasure", "--output=json"))["delay_ms"],
+        "erasure_delay_ms": erasure_delay_ms(cluster),
     }
 
 
@@ -92,7 +92,13 @@ def replication_factor(cluster: SeedlogCluster, topic: str) -> int | None:
 
 
 def share_groups(cluster: SeedlogCluster) -> dict[str, dict]:
-    listed = json.loads(cluster.seedlog("group", "list", "--output=json"))
+    listed = json.loads(cluster.seedlog("group", "list", "--output=json"))["groups"]
     described = [describe(cluster, group["name"]) for group in listed if group["protocol"] == "share"]
     counters = ["settings", "redelivered_records", "given_up_records"]
     return {it["name"]: {"lag": it["lag"]} | {name: it["share"][name] for name in counters} for it in described}
+
+
+def erasure_delay_ms(cluster: SeedlogCluster) -> int | None:
+    """None below level 7, where the command fails."""
+    result = cluster.try_seedlog("cluster", "erasure", "--output=json")
+    return None if result.returncode else json.loads(result.stdout)["delay_ms"]
