@@ -62,10 +62,10 @@ impl CopyingMember {
             self.has_committed = false;
         }
 
-        let context = self.producer.context();
         if self.membership.partitions.is_some() {
-            self.membership.heartbeat(context).await;
+            self.heartbeat().await;
         }
+        let context = self.producer.context();
         if self.membership.partitions.is_none() {
             self.positions.clear();
             self.membership.join(context).await?;
@@ -80,6 +80,13 @@ impl CopyingMember {
             None => fetch_stable_offset(&mut self.membership.session, context, partition).await?,
         };
         Some(InputRange { partition, numbers: first..first + context.rng.random_range(1..=3) })
+    }
+
+    /// The heartbeat may return a partition that the member has lost, and in which another has continued.
+    async fn heartbeat(&mut self) {
+        let owned = self.membership.partitions.as_deref().unwrap_or_default();
+        self.positions.retain(|partition, _| owned.contains(partition));
+        self.membership.heartbeat(self.producer.context()).await;
     }
 
     async fn copy(&mut self, inputs: InputRange) -> Result<(), TransactionFailure> {
@@ -121,13 +128,14 @@ impl CopyingMember {
     async fn stall(&mut self) {
         let name = self.producer.name.clone();
         let context = self.producer.context();
-        context.world.event(format!("client {} stalls in a transaction", context.client));
+        let world = context.world.clone();
+        world.event(format!("client {} stalls in a transaction", context.client));
 
         let began = clock::now();
-        let is_open = |world: &World| world.lock().model.open_transactions.now().contains_key(&name);
-        while is_open(&context.world) && began.elapsed() < ABSENCE_MAX && !context.is_over() {
+        let is_open = || world.lock().model.open_transactions.now().contains_key(&name);
+        while is_open() && began.elapsed() < ABSENCE_MAX && !self.producer.context().is_over() {
             clock::sleep(6 * POLL_EVERY).await;
-            self.membership.heartbeat(context).await;
+            self.heartbeat().await;
         }
     }
 
