@@ -104,8 +104,9 @@ impl AvailabilityCheck {
             self.majority_lost_ns = None;
             self.step_down_end_ns = 0;
         }
-        let linked = nodes.keys().filter(|node| **node == leader || health.linked_since(leader, **node).is_some());
-        self.note_majority(now_ns, linked.count() * 2 > size);
+        let responds = |node: u32| health.linked_since(leader, node).and(health.undisturbed_since(node)).is_some();
+        let reachable = nodes.keys().filter(|node| **node == leader || responds(**node));
+        self.note_majority(now_ns, reachable.count() * 2 > size);
 
         let leads_since = self.newest_led_term.map(|(_, since)| since);
         let hears = |node: &Observation| {
@@ -320,6 +321,19 @@ mod tests {
         availability.observe(4 * SECOND, &healthy(), &stalled, 3).unwrap();
         let written = nodes([leads(1, 2), node(2, (2, 1)), node(3, (3, 3))]);
         assert_eq!(availability.observe(5 * SECOND, &healthy(), &written, 3), Ok(()));
+    }
+
+    /// Seed 7608196: a follower that was shutting down had closed its port, while the other one was cut off.
+    #[test]
+    fn a_disturbed_follower_does_not_keep_the_lease_of_its_leader() {
+        let mut availability = AvailabilityCheck::new(HEARTBEAT_MS);
+        let mut health = cut_off(healthy());
+        health.set_node_healthy(2, false, 0);
+        availability.observe(0, &health, &led(), 3).unwrap();
+        availability.observe(SECOND, &health, &led(), 3).unwrap();
+        availability.observe(5 * SECOND, &healthy(), &led(), 3).unwrap();
+        let raised = nodes([leads(1, 1), node(2, (2, 2)), node(3, (1, 1))]);
+        assert_eq!(availability.observe(5 * SECOND + 1, &healthy(), &raised, 3), Ok(()));
     }
 
     /// Seed 31001192: a leader without a majority goes silent, so that the others elect a successor. It stays silent
