@@ -31,7 +31,7 @@ pub async fn inspect(plan: Plan, world: World, node: u32) {
         inspector.check_groups().await?;
         inspector.check_status(&plan).await?;
         inspector.check_quorum(&plan).await;
-        inspector.check_diagnosis().await
+        inspector.check_diagnosis(&plan).await
     };
     match inspected.await {
         Ok(()) => inspector.world.count("node_inspected"),
@@ -121,10 +121,8 @@ impl Inspector {
     async fn check_status(&self, plan: &Plan) -> Result<(), Error> {
         let before = self.world.lock().model.record_counts();
         let mut servers = self.client.servers().await?;
-        if servers.iter().any(|server| server.not_ready == NotReadyReason::LeaderUnreachable.to_string()) {
-            self.world.event(format!("node {} reports that it cannot call the leader", self.node));
-            // The check of gossip has just dropped many messages. The node's next ping must correct its report.
-            madsim::time::sleep(Duration::from_millis(FAILED_PING_HEARTBEATS_MAX * plan.config.heartbeat_ms)).await;
+        if servers.iter().any(|server| reports_lost_pings(&server.not_ready)) {
+            self.wait_for_next_ping(plan).await;
             servers = self.client.servers().await?;
         }
         let leader = self.world.leader().map(|(number, _)| number);
@@ -150,6 +148,12 @@ impl Inspector {
         Ok(())
     }
 
+    /// The check of gossip has just dropped many messages. The node's next ping must correct its report.
+    async fn wait_for_next_ping(&self, plan: &Plan) {
+        self.world.event(format!("node {} reports that it cannot call the leader", self.node));
+        madsim::time::sleep(Duration::from_millis(FAILED_PING_HEARTBEATS_MAX * plan.config.heartbeat_ms)).await;
+    }
+
     /// As `kafka-metadata-quorum.sh describe`.
     async fn check_quorum(&self, plan: &Plan) -> Option<()> {
         let mut session = KafkaSession::new(&ClientContext::new(READER, TopicPartition::DEFAULT, plan, &self.world));
@@ -165,8 +169,12 @@ impl Inspector {
         Some(())
     }
 
-    async fn check_diagnosis(&self) -> Result<(), Error> {
-        let findings = self.client.diagnose(false).await?.findings;
+    async fn check_diagnosis(&self, plan: &Plan) -> Result<(), Error> {
+        let mut findings = self.client.diagnose(false).await?.findings;
+        if findings.iter().any(|finding| reports_lost_pings(&finding.what)) {
+            self.wait_for_next_ping(plan).await;
+            findings = self.client.diagnose(false).await?.findings;
+        }
         let mut certain = findings.into_iter().filter(|it| it.certainty() == Likelihood::Certain);
         let has_few_extents = self.world.lock().limits.extents > 0;
         // The clients of groups commit strange offsets on purpose.
@@ -183,4 +191,8 @@ impl Inspector {
         self.expect("that the scrub has read the log:", scrubbed.done && scrubbed.bytes > 0, true);
         Ok(())
     }
+}
+
+fn reports_lost_pings(text: &str) -> bool {
+    text.contains(&NotReadyReason::LeaderUnreachable.to_string())
 }
