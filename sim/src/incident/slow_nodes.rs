@@ -16,6 +16,8 @@ const RECORDS_PER_S: u32 = 10;
 const KEYS: u32 = 300;
 /// In this time, the clients write several times the bound of the log.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(30);
+/// The time in which a lagging member may show its speed, and in which the leader then frees the space.
+const GRACE_PERIOD_MAX: Duration = Duration::from_secs(22);
 /// A node has caught up when it is at most this far behind the leader.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
@@ -27,16 +29,21 @@ pub async fn slow_follower(mut context: IncidentContext) -> ScriptResult {
     limit_bandwidth(&context, &slow, speed, record_bytes);
     let _writer = Task::spawn(write_steadily(topic, record_bytes));
     sleep(OBSERVATION_PERIOD).await;
-    check_disk_usage(&context, &slow)?;
+    check_disk_usage(&context, &slow).await?;
 
     // Now each purge needs a relocation, and the follower acknowledges so often that it counts as reachable.
     context.create_topic("old", 1, &[]).await?.produce_batch(vec![record(0, 10)]).await?;
     sim::set_buggify("few_entries", 1.0);
     sleep(OBSERVATION_PERIOD).await;
-    check_disk_usage(&context, &slow)
+    check_disk_usage(&context, &slow).await
 }
 
-fn check_disk_usage(context: &IncidentContext, slow: &Node) -> ScriptResult {
+async fn check_disk_usage(context: &IncidentContext, slow: &Node) -> ScriptResult {
+    // Snapshots can keep the follower up to date for a while. When it lags again, it gets another grace period.
+    if context.leader()?.node().awaited_member().is_some() {
+        sleep(GRACE_PERIOD_MAX).await;
+    }
+
     let bound_bytes =
         context.leader()?.node().monitor().live_bytes() / 2 * 5 + 19 * context.plan.config.segment_bytes_max;
     for healthy in context.nodes.iter().filter(|node| node.number != slow.number) {
