@@ -60,7 +60,10 @@ pub async fn commit(handler: &Handler, request: OffsetCommitRequest) -> OffsetCo
         && !offsets.is_empty()
         && let Err(error) = group.commit(by, offsets).await
     {
-        set_remaining_codes(&mut results, handler.report_code(commit_error(handler, error, &name)));
+        // One of the topics was deleted, but its name may be in use again. The retry gets a code for each partition.
+        let error = commit_error(handler, error, &name)
+            .replace_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        set_remaining_codes(&mut results, handler.report_code(error));
     }
     OffsetCommitResponse { topics: results, ..OffsetCommitResponse::default() }
 }
