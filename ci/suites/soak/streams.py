@@ -92,16 +92,20 @@ class RackReader(Reader):
 
     def __init__(self, clients: Clients, stream: Stream, node: Node):
         self.node = node
-        self.brokers: list[dict] = []
+        self.samples: list[bool] = []
         settings = {"client.rack": node.name, "statistics.interval.ms": 30_000, "stats_cb": self._note_statistics}
         super().__init__(clients, stream, settings)
 
     def share_from_rack(self) -> float:
-        own = [broker for broker in self.brokers if broker["nodename"].endswith(f":{self.node.port}")]
-        return sum(broker["rxbytes"] for broker in own) / sum(broker["rxbytes"] for broker in self.brokers)
+        """How often a partition was read from `node` while another node led."""
+        return sum(self.samples) / len(self.samples)
 
-    def _note_statistics(self, statistics: str) -> None:
-        self.brokers = list(json.loads(statistics)["brokers"].values())
+    def _note_statistics(self, text: str) -> None:
+        statistics = json.loads(text)
+        own = {it["nodeid"] for it in statistics["brokers"].values() if it["nodename"].endswith(f":{self.node.port}")}
+        for topic in statistics["topics"].values():
+            assigned = [it for it in topic["partitions"].values() if it["desired"]]
+            self.samples += [it["broker"] in own for it in assigned if it["leader"] not in own]
 
 
 class Replayer(Reader):
