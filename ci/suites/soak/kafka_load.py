@@ -1,7 +1,6 @@
 """The load from Kafka clients, and the evidence that each part of it makes progress."""
 
 import contextlib
-import json
 from collections.abc import Callable
 
 from fixtures import SeedlogCluster
@@ -85,12 +84,11 @@ class KafkaLoad:
             self._until(f"{OUTPUT}/{partition} has {count} records", lambda: self.verifier.verified[partition] >= count)
 
     def _offsets(self, topic: str, field: str) -> list[int]:
-        def describe() -> dict | None:
+        def describe() -> list[dict] | None:
             with contextlib.suppress(RuntimeError):
-                return json.loads(self.cluster.seedlog("topic", "describe", topic, "--output=json"))
+                return self.cluster.partitions(topic)
 
-        description = self._until(f"a node describes {topic}", describe)
-        return [partition[field] for partition in description["partitions"]]
+        return [partition[field] for partition in self._until(f"a node describes {topic}", describe)]
 
     def _until(self, what: str, condition: Callable[[], object]):
         return self.supervisor.until(what, condition, self.clients.recovery_seconds)
