@@ -138,6 +138,9 @@ fn a_repeated_rule_has_the_priority_that_casbin_gives_it() {
 }
 
 proptest! {
+    // A case takes a tenth of a second without optimisation. `ci/nightly` runs a thousand.
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
     #[test]
     fn each_decision_is_that_of_casbin_with_all_rules(
         matcher in matchers(),
