@@ -201,7 +201,13 @@ impl Supervisor {
     }
 
     async fn wait_until_ready(&mut self, wait_max: Duration) -> bool {
-        self.run_until(now_ns() + wait_max.as_nanos() as u64, true).await;
+        let end_ns = now_ns() + wait_max.as_nanos() as u64;
+        self.run_until(now_ns().midpoint(end_ns), true).await;
+        if !self.all_ready() {
+            // One lost message ends a snapshot, so one with dozens of pieces can fail many times in a row.
+            sim::set_buggify("small_pieces", 0.0);
+            self.run_until(end_ns, true).await;
+        }
         self.all_ready()
     }
 
