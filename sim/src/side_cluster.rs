@@ -24,7 +24,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-const POLL_EVERY: Duration = Duration::from_millis(20);
+pub const POLL_EVERY: Duration = Duration::from_millis(20);
 const STACK_BYTES: usize = 64 << 20;
 
 /// Runs `simulate` on a new thread and waits for its result. The simulator's state is thread-local, so each

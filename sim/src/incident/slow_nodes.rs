@@ -1,7 +1,7 @@
 //! A slow node must harm only itself, and one that is twice as fast as the clients must catch up.
 
 use super::{IncidentContext, ScriptResult, expect_eq, record};
-use crate::side_cluster::{Node, wait_until};
+use crate::side_cluster::{Node, POLL_EVERY, wait_until};
 use madsim::time::{Instant, sleep};
 use prost::Message as _;
 use rand::RngExt as _;
@@ -29,21 +29,27 @@ pub async fn slow_follower(mut context: IncidentContext) -> ScriptResult {
     limit_bandwidth(&context, &slow, speed, record_bytes);
     let _writer = Task::spawn(write_steadily(topic, record_bytes));
     sleep(OBSERVATION_PERIOD).await;
-    check_disk_usage(&context, &slow).await?;
+    check_after_grace_period(&context, &slow).await?;
 
     // Now each purge needs a relocation, and the follower acknowledges so often that it counts as reachable.
     context.create_topic("old", 1, &[]).await?.produce_batch(vec![record(0, 10)]).await?;
     sim::set_buggify("few_entries", 1.0);
     sleep(OBSERVATION_PERIOD).await;
-    check_disk_usage(&context, &slow).await
+    check_after_grace_period(&context, &slow).await
 }
 
-async fn check_disk_usage(context: &IncidentContext, slow: &Node) -> ScriptResult {
-    // Snapshots can keep the follower up to date for a while. When it lags again, it gets another grace period.
-    if context.leader()?.node().awaited_member().is_some() {
-        sleep(GRACE_PERIOD_MAX).await;
+/// Snapshots can keep the follower up to date for a while. When it lags again, it gets another grace period.
+async fn check_after_grace_period(context: &IncidentContext, slow: &Node) -> ScriptResult {
+    let leader = context.leader()?;
+    let is_awaited = || leader.node().awaited_member().is_some();
+    let deadline = Instant::now() + if is_awaited() { GRACE_PERIOD_MAX } else { Duration::ZERO };
+    while Instant::now() < deadline && (is_awaited() || check_disk_usage(context, slow).is_err()) {
+        sleep(POLL_EVERY).await;
     }
+    check_disk_usage(context, slow)
+}
 
+fn check_disk_usage(context: &IncidentContext, slow: &Node) -> ScriptResult {
     let bound_bytes =
         context.leader()?.node().monitor().live_bytes() / 2 * 5 + 19 * context.plan.config.segment_bytes_max;
     for healthy in context.nodes.iter().filter(|node| node.number != slow.number) {
