@@ -11,7 +11,9 @@ pub fn draw_value(prefix: String, plan: &Plan, rng: &mut ChaCha12Rng) -> Vec<u8>
     let length = rng.random_range(0..=plan.traffic.record_bytes_max as usize);
     // Only records that no codec can shorten reach the limit for messages.
     let has_small_messages = plan.network.message_bytes_max < Network::default().message_bytes_max;
-    if has_small_messages || rng.random_bool(0.1) {
+    // The model counts uncompressed bytes, so its bound on the disks is only tight for such records.
+    let must_free_space = plan.faulty_minority.is_some() && plan.topics.has_old;
+    if has_small_messages || must_free_space || rng.random_bool(0.1) {
         value.extend((value.len()..length).map(|_| rng.random::<u8>()));
     } else {
         let first_letter = rng.random_range(0..26);
