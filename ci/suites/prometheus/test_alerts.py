@@ -226,8 +226,9 @@ def lose_quorum(prometheus, leader: Node, second: Node, third: Node) -> None:
 
 def damage_log(cluster, prometheus, node: Node) -> None:
     """No peer is left to repair the damage. Without a leader there is no scrub, but a consumer runs into it."""
-    segment = segments(node)[0]
-    segment.write_bytes(bytes(byte ^ 0x55 for byte in segment.read_bytes()))
+    # The oldest segment may have only trimmed records, which no consumer reads.
+    for segment in segments(node)[:-1]:
+        segment.write_bytes(bytes(byte ^ 0x55 for byte in segment.read_bytes()))
 
     assert cluster.try_seedlog("consume", "--follow", f"--addr={node.address}", "--timeout=1s").returncode == 1
     prometheus.wait_for_alert("SeedlogDamage", node)
