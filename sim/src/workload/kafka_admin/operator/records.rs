@@ -138,8 +138,17 @@ impl Operator {
         Some(())
     }
 
+    /// Whether each node has applied the change that gave the topic the type `LogAppendTime`.
+    fn all_nodes_show_append_time(&self) -> bool {
+        self.context.world.agents().iter().all(|(_, agent)| {
+            let partition = crate::world::partition(agent, self.context.place);
+            partition.is_some_and(|partition| partition.timestamp_types().shows_append_time(u64::MAX))
+        })
+    }
+
     async fn produce(&mut self, write: &PreparedWrite, expected: ErrorCode) -> Option<()> {
         let before = self.copies(write);
+        let all_know_the_type = self.all_nodes_show_append_time();
         let produced = self.call_in_topic(write.request.clone()).await?.topics[0].partitions.remove(0);
         if produced.error.is_retriable() {
             return None;
@@ -156,11 +165,9 @@ impl Operator {
             vec![produced.base_offset],
             copies.iter().map(|it| it.offset.cast_signed()).collect(),
         );
-        // The node leaves out the append time if it would have to wait for it, or to read a repeated batch.
-        // After a damaged message, it also lags for a moment, and may not know yet that the topic shows append times.
-        let may_lag = !self.context.world.is_healthy_since(self.called_ns)
-            || self.context.plan.network.bits_flipped_per_mille > 0;
-        let may_lack_time = !before.is_empty() || may_lag;
+        // The node leaves out the append time if it cannot read the batch, or would have to read a repeated one.
+        let is_healthy = self.context.world.is_healthy_since(self.called_ns);
+        let may_lack_time = !before.is_empty() || !is_healthy || !all_know_the_type;
         if produced.log_append_time_ms != -1 || !may_lack_time {
             let written = copies.first()?;
             let time_ms = if time_of(written) == written.append_time_ms { written.append_time_ms } else { -1 };
