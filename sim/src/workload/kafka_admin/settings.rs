@@ -31,7 +31,8 @@ pub async fn work(context: ClientContext) {
         } else if admin.context.rng.random_bool(0.7) {
             admin.change_setting().await;
             admin.session.switch_node();
-            admin.check_large_record().await;
+            let context = &admin.context;
+            join_all((1..=context.plan.nodes).map(|node| check_large_record(context, node))).await;
             admin.check_settings().await;
         } else {
             admin.change_offset().await;
@@ -45,11 +46,6 @@ pub async fn work(context: ClientContext) {
 impl SettingsAdmin {
     fn resource(&self) -> Resource {
         Resource { kind: Resource::TOPIC, name: self.context.place.topic.to_owned() }
-    }
-
-    fn fail(&self, what: String) {
-        let ClientContext { client, place, world, .. } = &self.context;
-        world.fail("kafka", format!("client {client}, which administers {place}, {what}"));
     }
 
     /// `error` is `None` if there was no response.
@@ -110,13 +106,6 @@ impl SettingsAdmin {
         });
     }
 
-    /// Whether `max.message.bytes` has been raised all the time since `at_ns`.
-    fn is_raised_since(&self, at_ns: u64) -> bool {
-        let model = &mut self.context.world.lock().model;
-        let mut topics = model.topic(self.context.place.topic).since(at_ns);
-        topics.all(|topic| topic.as_ref().is_some_and(|topic| topic.configs.contains_key(MESSAGE_BYTES)))
-    }
-
     async fn check_settings(&mut self) {
         let resources =
             vec![ConfigQuery { resource: self.resource(), names: Some(SETTINGS.map(str::to_owned).into()) }];
@@ -133,30 +122,6 @@ impl SettingsAdmin {
             self.check_setting(name, called_ns, own.and_then(|own| own.config.value.clone()));
         }
         self.context.world.count("kafka_settings_read_back");
-    }
-
-    /// Once `max.message.bytes` is raised, no node may refuse a large record for its size. The write expects an offset
-    /// that the log never reaches, so it appends nothing.
-    async fn check_large_record(&mut self) {
-        let called_ns = now_ns();
-        if !self.is_raised_since(called_ns) {
-            return;
-        }
-
-        let options =
-            Options { compression: Compression::Lz4, response_timeout: RESPONSE_TIMEOUT, ..Options::default() };
-        let client = bind_to_partition(
-            connect_with_options(self.context.plan.site, self.session.caller.node(), options),
-            self.context.place,
-        );
-        let record = Record { value: vec![0; LARGE_RECORD_BYTES].into(), ..Record::default() };
-        let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
-        if let Err(Error::Server(refusal)) = client.produce_if(vec![record], &conditions).await
-            && refusal.is_caused_by_the_records()
-            && self.is_raised_since(called_ns)
-        {
-            self.fail(format!("has raised {MESSAGE_BYTES}, and is told: {refusal}"));
-        }
     }
 
     async fn change_offset(&mut self) {
@@ -202,4 +167,32 @@ impl SettingsAdmin {
             check_committed(&self.context.world, &self.group, place, called_ns, offset);
         }
     }
+}
+
+/// Once `max.message.bytes` is raised, no node may refuse a large record for its size. The write expects an offset
+/// that the log never reaches, so it appends nothing.
+async fn check_large_record(context: &ClientContext, node: u32) {
+    let called_ns = now_ns();
+    if !is_raised_since(context, called_ns) {
+        return;
+    }
+
+    let options = Options { compression: Compression::Lz4, response_timeout: RESPONSE_TIMEOUT, ..Options::default() };
+    let client = bind_to_partition(connect_with_options(context.plan.site, node, options), context.place);
+    let record = Record { value: vec![0; LARGE_RECORD_BYTES].into(), ..Record::default() };
+    let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
+    if let Err(Error::Server(refusal)) = client.produce_if(vec![record], &conditions).await
+        && refusal.is_caused_by_the_records()
+        && is_raised_since(context, called_ns)
+    {
+        let what = format!("{MESSAGE_BYTES} of {} is raised, but node {node} says: {refusal}", context.place);
+        context.world.fail("kafka", what);
+    }
+}
+
+/// Whether `max.message.bytes` has been raised all the time since `at_ns`.
+fn is_raised_since(context: &ClientContext, at_ns: u64) -> bool {
+    let model = &mut context.world.lock().model;
+    let mut topics = model.topic(context.place.topic).since(at_ns);
+    topics.all(|topic| topic.as_ref().is_some_and(|topic| topic.configs.contains_key(MESSAGE_BYTES)))
 }
