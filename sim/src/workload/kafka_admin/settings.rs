@@ -29,10 +29,13 @@ pub async fn work(context: ClientContext) {
         if admin.context.plan.has_level_6() && admin.context.rng.random_bool(0.15) {
             admin.change_default_retention().await;
         } else if admin.context.rng.random_bool(0.7) {
+            let was_raised = is_raised_since(&admin.context, now_ns());
             admin.change_setting().await;
             admin.session.switch_node();
-            let context = &admin.context;
-            join_all((1..=context.plan.nodes).map(|node| check_large_record(context, node))).await;
+            if !was_raised {
+                let context = &admin.context;
+                join_all((1..=context.plan.nodes).map(|node| check_large_record(context, node))).await;
+            }
             admin.check_settings().await;
         } else {
             admin.change_offset().await;
@@ -177,7 +180,8 @@ async fn check_large_record(context: &ClientContext, node: u32) {
         return;
     }
 
-    let options = Options { compression: Compression::Lz4, response_timeout: RESPONSE_TIMEOUT, ..Options::default() };
+    // A record that compresses to less than the limit would be accepted anyway.
+    let options = Options { compression: Compression::None, response_timeout: RESPONSE_TIMEOUT, ..Options::default() };
     let client = bind_to_partition(connect_with_options(context.plan.site, node, options), context.place);
     let record = Record { value: vec![0; LARGE_RECORD_BYTES].into(), ..Record::default() };
     let conditions = Conditions { expected_offset: Some(1 << 40), ..Conditions::default() };
