@@ -67,6 +67,7 @@ pub async fn metadata(
     let named = request.topics.filter(|topics| handler.version > 0 || !topics.is_empty());
     let creates = named.is_some() && request.allow_auto_topic_creation && service.auto_create().is_enabled;
     let mut creation = if creates { AutoCreation::On } else { AutoCreation::Off };
+    let lists_all = named.is_none();
     let asked = match named {
         Some(topics) => topics,
         None => all_topics(handler).await,
@@ -79,7 +80,11 @@ pub async fn metadata(
             TopicNameOrId::Name(name) => find_by_name(handler, name, &mut creation).await,
             TopicNameOrId::Id(id) => find_by_id(handler, id).await.map_err(KafkaError::for_topic_id),
         };
-        results.push((wanted, found));
+        // A topic can be deleted after its name was listed.
+        let is_gone = found.as_ref().is_err_and(|error| error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        if !(lists_all && is_gone) {
+            results.push((wanted, found));
+        }
     }
 
     let brokers = Brokers::for_caller(service, is_authorized);
