@@ -12,6 +12,7 @@ use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_runtime::rpc::{Listener, Services};
 use seedlog_runtime::sim::{AnyMessage, Call, Versions, set_stalled_disk, set_versions};
 use seedlog_runtime::{clock, select};
+use seedlog_state::FeatureLevel;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -121,7 +122,8 @@ async fn cluster() -> Vec<Machine> {
     let host = Handle::current().get_node(machines[0].id).unwrap();
     let grown = host.spawn(async move {
         for node_id in 2..=NODES {
-            let peer = Peer { name: format!("node-{node_id}"), rpc_addr: address(node_id), ..Peer::default() };
+            let peer =
+                Peer { name: format!("node-{node_id}"), rpc_addr: address(node_id), level: FeatureLevel::SUPPORTED };
             first.membership().add_learner(NodeId(node_id), peer).await.unwrap();
         }
         first.membership().change_voters(BTreeSet::from_iter((1..=NODES).map(NodeId)), BTreeSet::new()).await.unwrap();
@@ -414,7 +416,7 @@ async fn a_node_with_a_new_disk_is_ready_only_when_it_votes() {
     let first = machines[0].node().await;
     let new = Machine::build(4).node().await;
     let replaced = Handle::current().get_node(machines[0].id).unwrap().spawn(async move {
-        let peer = Peer { name: "node-3".into(), rpc_addr: address(4), ..Peer::default() };
+        let peer = Peer { name: "node-3".into(), rpc_addr: address(4), level: FeatureLevel::SUPPORTED };
         first.membership().add_learner(NodeId(4), peer).await.unwrap();
         let is_connecting = || new.monitor().why_not_ready() == Some(NotReadyReason::Connecting);
         while !new.membership().is_committed_member() || is_connecting() {
