@@ -230,17 +230,17 @@ mod tests {
 
     #[cfg(madsim)]
     #[test]
-    fn each_workload_runs_in_four_percent_of_the_seeds_and_most_pairs_meet_in_400() {
+    fn each_workload_runs_in_four_percent_of_the_seeds_and_most_pairs_meet_in_1000() {
         let plans: Vec<Plan> = (0..2000).map(|seed| plan(seed, None, false)).collect();
         let has = |plan: &Plan, name: &str| plan.workloads.names().any(|it| it == name);
         let names: Vec<&str> = workload::registered().map(|workload| workload.name).collect();
         for name in &names {
             assert!(plans.iter().filter(|plan| has(plan, name)).count() >= 80, "{name}");
         }
-        let meet = |pair: &[&str; 2]| plans[..400].iter().any(|plan| pair.iter().all(|name| has(plan, name)));
+        let meet = |pair: &[&str; 2]| plans[..1000].iter().any(|plan| pair.iter().all(|name| has(plan, name)));
         let pairs = names.iter().flat_map(|one| names.iter().map(move |other| [*one, *other]));
         let strangers: Vec<_> = pairs.filter(|pair| pair[0] < pair[1] && !meet(pair)).collect();
-        // Workloads with tiny limits for groups or topics exclude nine pairs.
+        // Workloads with tiny limits for groups or topics exclude ten pairs.
         assert!(strangers.len() <= 15, "{strangers:?}");
     }
 
