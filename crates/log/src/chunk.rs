@@ -29,6 +29,8 @@ enum RowTarget {
 impl ChunkReader {
     pub const BYTES_MIN: usize = 4 << 10;
     const BYTES_MAX: Threshold = Threshold::new(1 << 20, "small_file_blocks", Self::BYTES_MIN);
+    /// A longer read first asks for the length of the file.
+    const TRUSTED_BYTES_MAX: usize = 1 << 20;
 
     /// The header of the frame in `row`. `None` if the row leads to no sound header of its entry.
     pub fn read_header(segment: &Segment, row: u32) -> Result<Option<FrameHeader>, ReadError> {
@@ -132,7 +134,11 @@ impl ChunkReader {
         }
     }
 
-    fn read(&mut self, segment: &Segment, position: u64, length: usize) -> Result<(), ReadError> {
+    fn read(&mut self, segment: &Segment, position: u64, mut length: usize) -> Result<(), ReadError> {
+        // A wrong index row can ask for far more than the file has, and the frame would keep the whole buffer.
+        if length > Self::TRUSTED_BYTES_MAX {
+            length = length.min(segment.bytes()?.saturating_sub(position) as usize);
+        }
         let mut buffer = BytesMut::with_capacity(length);
         while buffer.len() < length {
             let filled = buffer.len();
