@@ -156,6 +156,11 @@ pub fn duplicate(message: &dyn Any) -> Option<sim::AnyMessage> {
             })*
         };
     }
+    // A late copy would make its receiver unready for a heartbeat, although the trouble may be over.
+    let reports_trouble = |append: &raft::AppendRequest| !append.stuck.is_empty() || !append.missing.is_empty();
+    if message.downcast_ref().is_some_and(reports_trouble) {
+        return None;
+    }
     one_of![
         raft::AppendRequest,
         raft::VoteRequest,
