@@ -11,6 +11,7 @@ mod simulated {
     use madsim::runtime::Handle;
     use madsim::task::{JoinHandle, NodeId};
     use seedlog_runtime::{clock, sim};
+    use std::net::IpAddr;
     use std::time::Duration;
 
     /// The address of a machine encodes the number of its client.
@@ -20,6 +21,7 @@ mod simulated {
     #[derive(Clone, Copy)]
     pub struct ClientMachine {
         pub id: NodeId,
+        ip: IpAddr,
         pub is_exempt_from_faults: bool,
     }
 
@@ -29,7 +31,7 @@ mod simulated {
             let ip =
                 format!("10.{}.{}.{}", 100 * site, 1 + client / 200, 1 + client % 200).parse().expect("an address");
             let id = Handle::current().create_node().name(format!("client-{client}")).ip(ip).build().id();
-            ClientMachine { id, is_exempt_from_faults: false }
+            ClientMachine { id, ip, is_exempt_from_faults: false }
         }
 
         pub fn spawn<T: Send + 'static>(self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
@@ -41,6 +43,11 @@ mod simulated {
             Handle::current().pause(self.id);
             clock::sleep(duration).await;
             Handle::current().resume(self.id);
+        }
+
+        /// The nodes drop the requests that they have not read yet.
+        pub fn break_connections(self) {
+            sim::break_connections(self.ip, None);
         }
 
         /// Stops the machine in the middle of the current step, until [`ClientMachine::reboot`].
@@ -81,6 +88,10 @@ mod real {
         }
 
         pub async fn pause_for(self, _: Duration) {
+            unreachable!("{ONLY_SIMULATED}");
+        }
+
+        pub fn break_connections(self) {
             unreachable!("{ONLY_SIMULATED}");
         }
 

@@ -73,28 +73,29 @@ impl Workload for Quotas {
 
     fn start(self, clients: &mut Clients) {
         let partition = clients.plan().lasting_partition(clients.plan().busy_partition());
+        let machine = *clients.machine(THROTTLED);
         if !self.runs_alone {
-            return clients.write_to(partition, THROTTLED, move |context| run(context, self));
+            return clients.write_to(partition, THROTTLED, move |context| run(context, self, machine));
         }
 
-        let machine = *clients.machine(THROTTLED);
         let mut context = clients.context(THROTTLED);
         clients.after_writers(async move {
             context.place = context.world.lock().history.find(partition).expect("the topic stays");
             clock::sleep(Duration::from_nanos(RECOVERY_NS)).await;
-            machine.spawn(run(context, self)).await.expect("a client does not panic");
+            machine.spawn(run(context, self, machine)).await.expect("a client does not panic");
         });
     }
 }
 
-async fn run(context: ClientContext, settings: Quotas) {
+async fn run(context: ClientContext, settings: Quotas, machine: ClientMachine) {
     let session = KafkaSession::new(&context);
     let mut client = ThrottledClient { context, settings, session, record: Default::default() };
     loop {
         let is_throttled = client.exceed_quota().await.is_some();
         let is_removed = is_throttled && settings.is_removed && client.remove_quota().await.is_some();
         if is_removed || client.context.is_over() {
-            return;
+            // A write that the client has given up could wait in a throttled connection until after the last reads.
+            return machine.break_connections();
         }
         client.session.switch_node();
         client.context.back_off().await;
