@@ -10,17 +10,17 @@ from pathlib import Path
 from fixtures import ROOT, TARGET
 
 from . import disk, environment, loads
-from .comparison import LOADS, Comparison, warm_up
+from .comparison import LOADS, Comparison
 from .results import DISK, KAFKA, OTHER_SEEDLOG, SEEDLOG, SYNCING_KAFKA, Results
 from .systems import DefaultKafka, System, seedlog_cluster
 from .tables import page
+from .warm_up import warm_up
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="ci/bench kafka")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=2)
-    parser.add_argument("--warm-up", type=float, default=150)
     parser.add_argument("--loads", type=lambda names: names.split(","), default=LOADS)
     parser.add_argument("--compare")
     parser.add_argument("--without-kafka", action="store_true")
@@ -51,7 +51,7 @@ def main() -> None:
         date=datetime.date.today().isoformat(),
         machine=environment.machine(),
         versions=environment.versions(programs),
-        options={"rounds": options.rounds, "seconds": options.seconds, "warm_up": options.warm_up},
+        options={"rounds": options.rounds, "seconds": options.seconds},
     )
     comparison = Comparison(results, options.output / "kafka.json", options.rounds, options.seconds)
     for _ in range(options.rounds):
@@ -67,7 +67,7 @@ def main() -> None:
             syncing_kafka = System(SYNCING_KAFKA, kafka.cluster, {"flush.messages": "1"})
             comparison.start(kafka, stack)
             comparison.systems.append(syncing_kafka)
-            warm_up([kafka, syncing_kafka], options.warm_up)
+            warm_up([kafka, syncing_kafka])
 
         for load in LOADS:
             if load in options.loads:

@@ -1,9 +1,7 @@
 """The order of the measurements."""
 
 import contextlib
-import itertools
 import json
-import sys
 import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
@@ -11,33 +9,14 @@ from functools import partial
 from pathlib import Path
 
 from . import client, loads
-from .client import Writer
+from .progress import log
 from .render import render
-from .results import Figures, Results
+from .results import KAFKA, SYNCING_KAFKA, Figures, Results
 from .systems import System, Topic, in_turns
+from .warm_up import repeat_until_warm
 
 # A restarted broker has lost its warm-up, so `kill` comes last.
 LOADS = ["read-large", "read-small", *loads.WRITERS, "java-producer", "java-latency", "kill"]
-STARTED = time.monotonic()
-
-
-def log(message: str) -> None:
-    print(f"[{time.monotonic() - STARTED:4.0f} s] {message}", file=sys.stderr, flush=True)
-
-
-def warm_up(systems: list[System], seconds: float) -> None:
-    """Runs all kinds of writes and reads. Small requests get more time, since the JVM compiles what it often calls."""
-    small_requests = Writer(partitions=12, in_flight=100, linger_ms=0)
-    deadline = time.monotonic() + seconds
-    for writer, system in zip(itertools.cycle(loads.WRITERS.values()), itertools.cycle(systems)):
-        if time.monotonic() >= deadline:
-            return
-        loads.write(system, writer, seconds=2)
-        with Topic(systems[0], small_requests.partitions) as topic:
-            figures = client.write(topic, small_requests, seconds=8)
-            client.read(topic, seconds=1)
-        compiling = figures["compiler_cpu_seconds"] / figures["server_cpu_seconds"]
-        log(f"warm-up: {figures['records'] / figures['seconds']:.0f} records/s, {compiling:.0%} of the CPU compiles")
 
 
 @dataclass
@@ -74,7 +53,7 @@ class Comparison:
                 self.take_turns(load, self.default_systems, loads.kill)
             case _:
                 write = partial(loads.write, writer=loads.WRITERS[load], seconds=self.seconds)
-                self.take_turns(load, self.systems, write)
+                self.take_warm_turns(load, self.systems, write)
 
         if load != "kill":
             peaks = {system.name: [{"peak_mib": system.peak_memory_mib()}] for system in self.default_systems}
@@ -88,7 +67,13 @@ class Comparison:
                 fill(topic)
                 client.read(topic, seconds=1)
             for load, reader in readers.items():
-                self.take_turns(load, self.default_systems, lambda system: reader(topics[system.name], self.seconds))
+                self.take_warm_turns(load, self.default_systems, lambda it: reader(topics[it.name], self.seconds))
+
+    def take_warm_turns(self, load: str, systems: list[System], measure: Callable[[System], Figures]) -> None:
+        for system in systems:
+            if system.name in (KAFKA, SYNCING_KAFKA):
+                repeat_until_warm(load, partial(measure, system))
+        self.take_turns(load, systems, measure)
 
     def take_turns(self, load: str, systems: list[System], measure: Callable[[System], Figures]) -> None:
         for system in in_turns(systems, self.rounds):

@@ -10,6 +10,10 @@ from .results import DISK, Figures, Results
 WARM_SHARE_FROM_DISK_MAX = 0.02
 
 
+def compiler_percent(figures: Figures) -> float:
+    return figures["compiler_cpu_seconds"] / figures["server_cpu_seconds"] * 100
+
+
 def share_from_disk(read: Figures) -> float:
     return read["disk_read_bytes"] / (read["records"] * 1024)
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from . import rows
 from .results import DISK, KAFKA, OTHER_SEEDLOG, SEEDLOG, Figures, Results
-from .rows import Row, number
+from .rows import Row, compiler_percent, number
 
 WARM_COMPILER_PERCENT_MAX = 20
 
@@ -16,7 +16,7 @@ PAGE = """\
 
 Measured on {date}: {versions}.
 {cpu}, {cores} cores, {memory_gib} GiB; Linux {kernel}; {file_system}; load {load_before} before the run.
-Rounds: {rounds} of {seconds:g} s each, after {warm_up:g} s of warm-up for Kafka.{warning}
+Rounds: {rounds} of {seconds:g} s each.{warning}
 
 The figures are medians, with the least and the most in brackets. A ratio divides seedlog's median by the other one.
 
@@ -54,10 +54,6 @@ def page(results: Results) -> str:
         **results.machine,
         **results.options,
     )
-
-
-def compiler_percent(figures: Figures) -> float:
-    return figures["compiler_cpu_seconds"] / figures["server_cpu_seconds"] * 100
 
 
 def warnings(results: Results) -> Iterator[str]:

@@ -11,10 +11,10 @@ from operator import itemgetter
 
 from beside_kafka import client, loads
 from beside_kafka.client import Writer
-from beside_kafka.comparison import warm_up
 from beside_kafka.results import KAFKA, OTHER_SEEDLOG, SEEDLOG, SYNCING_KAFKA
 from beside_kafka.rows import number, rate
 from beside_kafka.systems import DefaultKafka, System, Topic, in_turns, seedlog_cluster
+from beside_kafka.warm_up import warm_up
 from fixtures import cloud, run
 
 from . import cpu, gathering, replay, retention, tiered
@@ -52,7 +52,6 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="ci/bench cloud")
     parser.add_argument("--loads", type=lambda names: names.split(","), default=LOADS)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--warm-up", type=float, default=150)
     parser.add_argument("--compare")
     parser.add_argument("--without-kafka", action="store_true")
     options = parser.parse_args()
@@ -187,7 +186,7 @@ def running_systems(programs: dict[str, str], options: argparse.Namespace, has_t
 
         # With the network's delay, the JVM would get far fewer requests to learn from.
         if not options.without_kafka:
-            warm_up(with_syncing_kafka(systems[-1:]), options.warm_up)
+            warm_up(with_syncing_kafka(systems[-1:]))
         with cloud.delayed_network():
             yield systems
 
