@@ -2,12 +2,14 @@
 
 import argparse
 import signal
+from collections.abc import Sequence
 
 from .subjects import SUBJECTS, Subject
 from .timer import Cost, Timer
 
 FACTOR = 10
 GROWTH_MAX = 12
+ROUNDS = 3
 
 
 def measure(subject: Subject, size: int) -> dict[str, Cost]:
@@ -17,9 +19,14 @@ def measure(subject: Subject, size: int) -> dict[str, Cost]:
         return timer.costs
 
 
+def median_costs(runs: Sequence[dict[str, Cost]]) -> dict[str, Cost]:
+    """For each step, the cost from the run with the median CPU time."""
+    return {step: sorted((run[step] for run in runs), key=lambda it: it.cpu_seconds)[ROUNDS // 2] for step in runs[0]}
+
+
 def print_table(name: str, subject: Subject) -> None:
-    usual = measure(subject, subject.size)
-    large = measure(subject, FACTOR * subject.size)
+    runs = [measure(subject, size) for size in [subject.size, FACTOR * subject.size] * ROUNDS]
+    usual, large = median_costs(runs[0::2]), median_costs(runs[1::2])
     print(f"### {subject.size:,} and {FACTOR * subject.size:,} {subject.unit or name}\n")
     print("| | CPU, ms | growth | node, MiB | command, MiB |\n|---|--:|--:|--:|--:|")
     for title, few in usual.items():
