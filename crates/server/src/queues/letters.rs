@@ -30,8 +30,10 @@ use std::time::Duration;
 const TOPIC_PREFIX: &str = "dlq.";
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A group writes this many letters at once, and this many groups do so.
-const LETTERS_MAX: usize = 16;
+const WRITES_MAX: usize = 16;
 const GROUPS_MAX: usize = 4;
+/// Finding letters and finishing their records both visit all partitions of the group, so many letters share that cost.
+const ROUND_LETTERS_MAX: usize = 256;
 
 /// A record that waits for its letter.
 struct DueLetter {
@@ -115,7 +117,7 @@ async fn write_some(
 
     let written = async {
         let letters = writer.due_letters();
-        let results = join_all(letters.iter().map(|letter| writer.write(letter))).await;
+        let results = writer.write_until_failure(&letters).await;
 
         let mut marks: BTreeMap<PartitionId, Vec<Mark>> = BTreeMap::new();
         for (&DueLetter { partition, offset, .. }, _) in letters.iter().zip(&results).filter(|(_, it)| it.is_ok()) {
@@ -141,12 +143,24 @@ impl LetterWriter<'_> {
                 if let RecordState::LetterDue { deliveries, is_rejected } = state {
                     letters.push(DueLetter { partition, offset, deliveries, is_rejected });
                 }
-                if letters.len() == LETTERS_MAX {
+                if letters.len() == ROUND_LETTERS_MAX {
                     return letters;
                 }
             }
         }
         letters
+    }
+
+    /// Returns the results of the first letters, in their order.
+    async fn write_until_failure(&self, letters: &[DueLetter]) -> Vec<Result<(), ApiError>> {
+        let mut results = Vec::new();
+        for some in letters.chunks(WRITES_MAX) {
+            results.extend(join_all(some.iter().map(|letter| self.write(letter))).await);
+            if results.iter().any(Result::is_err) {
+                break;
+            }
+        }
+        results
     }
 
     async fn write(&self, letter: &DueLetter) -> Result<(), ApiError> {
