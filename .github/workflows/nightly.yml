@@ -14,7 +14,7 @@ jobs:
     outputs:
       jobs: ${{ steps.list.outputs.jobs }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - id: list
         run: echo "jobs=$(sed -n 's/^job //p' ci/nightly | jq --raw-input . | jq --slurp -c .)" >> "$GITHUB_OUTPUT"
 
@@ -27,7 +27,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The test of an upgrade builds an earlier commit.
           fetch-depth: 0

@@ -16,10 +16,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with: { python-version-file: .python-version }
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { init-shell: none }
       - name: Install what builds for Arm
         run: |
@@ -28,23 +28,23 @@ jobs:
           rustup target add aarch64-unknown-linux-gnu
       - run: ci/release "${GITHUB_REF_NAME#v}"
       - run: ci/steps/wheel target/releases/*/*x86_64.whl
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: { name: linux, path: target/releases/*/*, if-no-files-found: error }
 
   macos:
     strategy:
       matrix:
         include:
-          - { runner: macos-15, cpu: aarch64 }
-          - { runner: macos-15-intel, cpu: x86_64 }
+          - { runner: macos-26, cpu: aarch64 }
+          - { runner: macos-26-intel, cpu: x86_64 }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     env:
       CARGO_PROFILE_DIST_DEBUG: "0"
       CARGO_PROFILE_DIST_STRIP: debuginfo
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with: { python-version-file: .python-version }
       - uses: PyO3/maturin-action@v1
         with:
@@ -59,7 +59,7 @@ jobs:
           unzip -j files/*.whl '*/scripts/seedlog' -d "$name/bin"
           cp LICENSE "$name/share/doc/seedlog/copyright"
           tar -czf "files/$name.tar.gz" "$name"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: macos-${{ matrix.cpu }}
           path: files/*
@@ -72,8 +72,8 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: { path: downloads, merge-multiple: true }
       - name: Gather the files, and lay out the image for both architectures
         run: |
@@ -84,18 +84,18 @@ jobs:
             install -d -m 1777 "context/${pair%:*}/tmp"
             tar -xzf files/*-"${pair#*:}"-linux.tar.gz -C "context/${pair%:*}" --strip-components=2 --wildcards '*/bin/seedlog'
           done
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/login-action@v3
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
       - id: image
-        uses: docker/metadata-action@v5
+        uses: docker/metadata-action@v6
         with:
           images: ghcr.io/${{ github.repository }}
           tags: type=semver,pattern={{version}}
-      - uses: docker/build-push-action@v6
+      - uses: docker/build-push-action@v7
         with:
           context: context
           file: deploy/Dockerfile

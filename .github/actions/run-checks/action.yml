@@ -12,16 +12,16 @@ runs:
   using: composite
   steps:
     - id: python
-      uses: actions/setup-python@v5
+      uses: actions/setup-python@v7
       with: { python-version-file: .python-version }
     # The runner's image includes Maven.
-    - uses: actions/setup-java@v4
+    - uses: actions/setup-java@v6
       with: { distribution: temurin, java-version: "25" }
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with: { go-version-file: ci/suites/fixtures/apps/go/go.mod, cache: false }
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with: { node-version: "26" }
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with: { init-shell: none }
 
     - name: Cache the compiled dependencies
@@ -31,7 +31,7 @@ runs:
         cache-on-failure: true
     # Caches are saved in reverse order. This one must be saved first, because rust-cache prunes `target`.
     - name: Cache the tools and client libraries
-      uses: actions/cache@v4
+      uses: actions/cache@v6
       with:
         path: |
           target/conda
