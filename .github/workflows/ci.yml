@@ -29,6 +29,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
+      - run: rustup toolchain install
       - uses: Swatinem/rust-cache@v2
       - if: runner.os == 'macOS'
         run: brew install kcat

@@ -31,6 +31,11 @@ jobs:
         with:
           # The test of an upgrade builds an earlier commit.
           fetch-depth: 0
+      - name: Let rsyslogd read the configuration of its test
+        if: matrix.job == 'ecosystem'
+        run: |
+          sudo apparmor_parser --remove /etc/apparmor.d/usr.sbin.rsyslogd
+          sudo ln -s ../usr.sbin.rsyslogd /etc/apparmor.d/disable/
       - uses: ./.github/actions/run-checks
         with:
           command: ci/nightly ${{ matrix.job }}

@@ -21,11 +21,12 @@ jobs:
         with: { python-version-file: .python-version }
       - uses: mamba-org/setup-micromamba@v3
         with: { init-shell: none }
-      - name: Install what builds for Arm
+      - name: Install Rust, and what builds for Arm
         run: |
-          sudo apt-get update -q
-          sudo apt-get install -qy gcc-aarch64-linux-gnu
+          rustup toolchain install
           rustup target add aarch64-unknown-linux-gnu
+          sudo apt-get update -q
+          sudo apt-get install -qy gcc-aarch64-linux-gnu libc6-dev-arm64-cross
       - run: ci/release "${GITHUB_REF_NAME#v}"
       - run: ci/steps/wheel target/releases/*/*x86_64.whl
       - uses: actions/upload-artifact@v7
@@ -74,7 +75,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/download-artifact@v8
-        with: { path: downloads, merge-multiple: true }
+        with: { path: downloads, pattern: "!*.dockerbuild", merge-multiple: true }
       - name: Gather the files, and lay out the image for both architectures
         run: |
           mkdir -p files context/data

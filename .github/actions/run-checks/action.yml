@@ -18,11 +18,32 @@ runs:
     - uses: actions/setup-java@v6
       with: { distribution: temurin, java-version: "25" }
     - uses: actions/setup-go@v7
-      with: { go-version-file: ci/suites/fixtures/apps/go/go.mod, cache: false }
+      with: { go-version-file: ci/suites/fixtures/apps/go/go.mod, go-version-file-latest-patch: true, cache: false }
     - uses: actions/setup-node@v7
       with: { node-version: "26" }
     - uses: mamba-org/setup-micromamba@v3
       with: { init-shell: none }
+    - name: Install GCC 16, with the system's headers and libraries
+      run: |
+        gcc=$RUNNER_TEMP/gcc
+        micromamba create --quiet --yes --prefix "$gcc" --override-channels --channel conda-forge gcc_impl_linux-64=16
+        # This file adds an rpath, with which a static program crashes.
+        rm "$gcc"/lib/gcc/*/*/specs
+        mkdir "$gcc/path"
+        cat > "$gcc/path/gcc" << END
+        #!/bin/sh
+        exec $gcc/bin/x86_64-conda-linux-gnu-gcc --sysroot=/ -B/usr/lib/x86_64-linux-gnu \
+            -idirafter /usr/include/x86_64-linux-gnu "\$@"
+        END
+        chmod +x "$gcc/path/gcc"
+        ln -s gcc "$gcc/path/cc"
+        echo "$gcc/path" >> "$GITHUB_PATH"
+      shell: bash
+    - run: rustup toolchain install
+      shell: bash
+    # Only 14 GB are sure to be free.
+    - run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      shell: bash
 
     - name: Cache the compiled dependencies
       uses: Swatinem/rust-cache@v2
@@ -44,7 +65,7 @@ runs:
           hashFiles('ci/lib/need', 'ci/**/requirements.txt', 'ci/**/*.xml', 'ci/**/go.sum', 'ci/**/package*.json') }}
 
     # As root, because the tests create networks, file systems and containers.
-    - run: sudo env "PATH=$PATH" "HOME=$HOME" ${{ inputs.command }}
+    - run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" ${{ inputs.command }}
       shell: bash
     - name: Return the files of root to the user who saves the caches
       if: always()
