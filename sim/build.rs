@@ -7,7 +7,7 @@ use std::path::PathBuf;
 #[allow(clippy::disallowed_methods)]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     const PROTOS: [&str; 4] = ["log/v1/log.proto", "log/v1/admin.proto", "log/v1/group.proto", "raft/v1/raft.proto"];
-    const RELEASED: &str = "../proto/released/0.2.0";
+    const RELEASED: &str = "../proto/released/0.3.0";
 
     println!("cargo::rerun-if-changed={RELEASED}");
     let descriptors = protox::compile(PROTOS, [RELEASED])?.encode_to_vec();

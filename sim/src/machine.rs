@@ -319,7 +319,7 @@ pub fn agent_config(
     config.group_session_timeout = SESSION_TIMEOUT;
     config.kafka_partitions = DEFAULT_PARTITIONS;
     config.level = level;
-    config.founding_level_max = if plan.has_level_6() { level } else { FeatureLevel::FIRST };
+    config.founding_level_max = plan.founding_level_max().unwrap_or(level);
     // The check `steps` reads the trace events, which a node keeps only if tracing is on. The spans are discarded.
     config.tracer = Tracer::new(Sampling { ratio: Ratio::ALL, slow: Duration::ZERO }).0;
     config.heartbeat = Duration::from_millis(plan.config.heartbeat_ms);

@@ -1,4 +1,4 @@
-//! The protobuf schema of version 0.2, from `proto/released/0.2.0`. `versions.rs` uses it to imitate a node of that
+//! The protobuf schema of version 0.3, from `proto/released/0.3.0`. `versions.rs` uses it to imitate a node of that
 //! release by removing the fields that the node would not know.
 
 use prost::DecodeError;
@@ -15,7 +15,7 @@ impl ReleasedSchema {
         ReleasedSchema(DescriptorPool::decode(RELEASED).expect("what the build wrote"))
     }
 
-    /// The method of a path like `/package.Service/Method`, if version 0.2 has it.
+    /// The method of a path like `/package.Service/Method`, if version 0.3 has it.
     pub fn method(&self, path: &str) -> Option<MethodDescriptor> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         let service = self.0.get_service_by_name(service)?;

@@ -74,7 +74,7 @@ impl Node {
                 disk: SimDisk::new(number.into()),
                 id,
                 ip,
-                founding_level: FeatureLevel::V0_3,
+                founding_level: FeatureLevel::V0_4,
                 acl: None,
                 tier: None,
                 plan: plan.clone(),
@@ -128,7 +128,7 @@ impl Node {
     async fn run_agent(self) {
         let Node { number, disk, founding_level, acl, tier, plan, world, .. } = self;
         let config = seedlog_agent::Config {
-            level: FeatureLevel::V0_3,
+            level: FeatureLevel::V0_4,
             founding_level_max: founding_level,
             acl,
             tier,
@@ -145,7 +145,7 @@ impl Node {
 }
 
 fn config(plan: &Plan, number: u32) -> seedlog_agent::Config {
-    agent_config(number, plan, &plan.config, FeatureLevel::V0_3, 0)
+    agent_config(number, plan, &plan.config, FeatureLevel::V0_4, 0)
 }
 
 pub async fn shut_down(nodes: &[Node]) {

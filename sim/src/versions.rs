@@ -1,6 +1,6 @@
 //! Nodes of two versions in one cluster.
 //!
-//! - Version 0.2 and the current version: fields and methods that version 0.2 does not have never reach such
+//! - Version 0.3 and the current version: fields and methods that version 0.3 does not have never reach such
 //!   a node and never come from it.
 //! - The current version and the next one: see `levels.rs`.
 
@@ -126,12 +126,17 @@ fn downgrade(descriptor: &MessageDescriptor, message: AnyMessage) -> Result<(Any
             DeleteAclsResponse CheckAccessRequest CheckAccessResponse SearchRequest SearchResponse
             GetTopicDefaultsRequest GetTopicDefaultsResponse SetTopicDefaultsRequest SetTopicDefaultsResponse
             ListClientsRequest ListClientsResponse ListQuotasRequest ListQuotasResponse SetQuotaRequest SetQuotaResponse
-            ReportBackupRequest ReportBackupResponse SetShareGroupRequest SetShareGroupResponse;
+            ReportBackupRequest ReportBackupResponse SetShareGroupRequest SetShareGroupResponse
+            SurveyServersRequest SurveyServersResponse EraseDeletedRequest EraseDeletedResponse GetErasureRequest
+            GetErasureResponse SetErasureDelayRequest SetErasureDelayResponse VerifyTierRequest VerifyTierResponse
+            ClaimTierRequest ClaimTierResponse DiagnoseRequest DiagnoseResponse SetLogLevelsRequest
+            SetLogLevelsResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse
             RoomRequest RoomResponse EntriesRequest EntriesResponse LostRequest LostResponse CoordinateRequest
-            CoordinateResponse PingRequest PingResponse TrafficRequest TrafficResponse;
+            CoordinateResponse PingRequest PingResponse TrafficRequest TrafficResponse ReportRequest ReportResponse
+            LogStartRequest LogStartResponse AnnounceRequest AnnounceResponse;
     }
 }
 

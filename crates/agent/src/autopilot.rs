@@ -497,12 +497,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_of_version_0_1_is_not_added_even_at_its_level() {
+    async fn a_node_of_version_0_2_is_not_added_even_at_its_level() {
         let now = clock::now();
         let (mut status, mut gossip) = world(&[(1, true)], &[(2, State::Alive)], now);
-        status.level = FeatureLevel::FIRST;
+        status.level = FeatureLevel::V0_2;
         assert_eq!(decide(&status, &gossip, now, HOUR), Some(AutopilotAction::AddLearner(member(2))));
-        gossip.others.get_mut(&NodeId(2)).unwrap().member.level = FeatureLevel::FIRST.0;
+        gossip.others.get_mut(&NodeId(2)).unwrap().member.level = FeatureLevel::V0_2.0;
         assert_eq!(decide(&status, &gossip, now, HOUR), None);
     }
 

@@ -32,7 +32,7 @@ pub enum StartError {
     )]
     Copied { gossip_addr: SocketAddr },
     #[error(
-        "{name} runs version {version}, which cannot share a cluster with this one; upgrade all nodes to 0.2 first"
+        "{name} runs version {version}, which cannot share a cluster with this one; upgrade all nodes to 0.3 first"
     )]
     PeerTooOld { name: String, version: String },
     #[error(

@@ -202,17 +202,17 @@ mod tests {
     #[tokio::test]
     async fn a_new_cluster_gets_the_highest_level_that_all_founders_support() {
         let (mut config, mut members) = gossip(&[(2, 0), (3, 0)], &[]);
-        config.level = FeatureLevel(8);
+        config.level = FeatureLevel(9);
         config.bootstrap_expect = ["node-1", "node-2", "node-3"].map(String::from).into();
-        for (known, level) in members.others.values_mut().zip([9, 7]) {
+        for (known, level) in members.others.values_mut().zip([10, 8]) {
             known.member.level = level;
         }
-        assert_eq!(founding_level(&config, &members), FeatureLevel(7));
+        assert_eq!(founding_level(&config, &members), FeatureLevel(8));
 
         members.others.remove(&NodeId(3));
         assert_eq!(founding_level(&config, &members), FeatureLevel::PEER_MIN);
         config.bootstrap_expect.pop();
-        assert_eq!(founding_level(&config, &members), FeatureLevel(8));
+        assert_eq!(founding_level(&config, &members), FeatureLevel(9));
     }
 
     #[tokio::test]

@@ -40,7 +40,8 @@ pub async fn update_addresses(
 /// running cluster.
 const STARTUP_PERIOD: Duration = Duration::from_secs(30);
 
-/// Stops the node if another process uses a copy of its data directory, or if it starts in a cluster of version 0.1.
+/// Stops the node if another process uses a copy of its data directory, or if it starts beside a member of version 0.2
+/// or older.
 pub async fn stop_on_conflict(node: Node, mut member_updates: watch::Receiver<Arc<Members>>) {
     let started_at = clock::now();
     let mut reported = BTreeSet::new();

@@ -4,7 +4,13 @@
 //! of the log's state: [`Command::RaiseLevel`](crate::Command::RaiseLevel) raises it, and nothing lowers it. Below a
 //! level, no node writes or sends anything that belongs to it, because members of an older version could not read it.
 //!
-//! To change a format, add one to [`FeatureLevel::SUPPORTED`], and return the new level for whatever is new:
+//! The level also fixes what an entry does. Below level 8, the state machine applies each entry exactly as version
+//! 0.3.0 does: with the same outcome, the same refusal and the same state. Any change of this belongs to level 8, even
+//! one that looks like a plain fix, because replicas of the two versions would diverge. So it must depend on the level
+//! in the state, and a lower level keeps the old behaviour or refuses the request by name before it is proposed.
+//!
+//! Levels 5 to 7 are frozen. Level 8 is free to change until the release of 0.4.0 freezes it. To change a format,
+//! return [`FeatureLevel::V0_4`] for whatever is new:
 //!
 //! - a command: [`Command::level`](crate::Command::level)
 //! - a field after a command: [`DecodedPayload::level`](crate::entry::DecodedPayload::level)
@@ -13,8 +19,8 @@
 //! - a topic setting or another enum variant: append it, and return the new level for each command that contains or
 //!   causes it. This includes refusals, which the leader sends to followers
 //!
-//! Then add the new types to `schema.txt`. Keep the code that reads the released formats
-//! (docs/reference/compatibility.md).
+//! Then add the new types to `schema.txt`, and the feature to [`FeatureLevel::benefits`]. Keep the code that reads the
+//! released formats (docs/reference/compatibility.md).
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
@@ -30,14 +36,16 @@ impl FeatureLevel {
     pub const V0_2: FeatureLevel = FeatureLevel(6);
     /// The level of version 0.3.
     pub const V0_3: FeatureLevel = FeatureLevel(7);
+    /// The level of version 0.4.
+    pub const V0_4: FeatureLevel = FeatureLevel(8);
     /// The level that each node of the cluster must support, because only consecutive versions share a cluster. The
     /// cluster itself may still have a lower one.
-    pub const PEER_MIN: FeatureLevel = FeatureLevel::V0_2;
+    pub const PEER_MIN: FeatureLevel = FeatureLevel::V0_3;
     /// The newest level that this version can read and write. With the Cargo feature `next_version`, which only the
     /// simulation sets, this is the next version.
-    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 8 } else { 7 });
+    pub const SUPPORTED: FeatureLevel = FeatureLevel(if cfg!(feature = "next_version") { 9 } else { 8 });
 
-    /// What a cluster gains with this level, for operators. `None` for the first level and for unknown ones.
+    /// What a cluster gains with this level, for operators. `None` if it gains nothing, or the level is unknown.
     pub fn benefits(self) -> Option<&'static str> {
         match self {
             FeatureLevel::V0_2 => Some(

@@ -41,8 +41,8 @@ pub async fn raise_after_upgrade(mut caller: Caller, world: World) {
     }
 }
 
-/// Raises the level if it is below `needed`. A founder that has crashed in its first start may have chosen the previous
-/// one.
+/// Raises the level if it is below `needed`. The cluster may have inherited a lower one, and a founder that has crashed
+/// in its first start may have chosen the previous one.
 pub async fn ensure_level(mut caller: Caller, world: &World, needed: FeatureLevel) {
     if world.leader().is_none_or(|(_, leader)| leader.node().monitor().level() < needed) {
         caller.retry_until_ok(|client| async move { client.raise_feature_level().await }).await;

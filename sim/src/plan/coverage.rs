@@ -121,7 +121,7 @@ pub const MIRROR_STATES: &[&str] = &[
 ];
 
 /// States that no sweep needs. `mixed_versions` happens only while the current protobuf files have a field or a method
-/// that version 0.2 lacks. Seeds seldom reach the other states, so scenarios expect them.
+/// that version 0.3 lacks. Seeds seldom reach the other states, so scenarios expect them.
 const OPTIONAL_STATES: &[&str] = &["mixed_versions", "produce_outlived_its_topic", "elected_in_joint_membership"];
 
 /// The counters that a long sweep without a mirror must see.

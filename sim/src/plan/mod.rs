@@ -36,6 +36,7 @@ pub use topics::{TOPIC_NAMES, Topics};
 
 use crate::workload::WorkloadSettings;
 use defaults::{differences, is_default};
+use seedlog_state::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
 /// The partitions of a topic that a Kafka client creates without a number.
@@ -85,13 +86,13 @@ pub struct Plan {
     /// The numbers of the nodes that start as the older version; see `to_next_version`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_version: Vec<u32>,
-    /// The upgrades lead from the current version to the next one, and not from version 0.2 to the current
+    /// The upgrades lead from the current version to the next one, and not from version 0.3 to the current
     /// version.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to_next_version: bool,
-    /// The cluster of the older nodes has feature level 5, as one that version 0.1 has founded.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub from_level_5: bool,
+    /// If set, the cluster of the older nodes begins at this feature level, as if an even older version had founded it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_level: Option<FeatureLevel>,
     /// Which `buggify!` points are on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub buggify: Vec<BuggifySetting>,

@@ -30,7 +30,9 @@ pub(super) fn add_faults(plan: &mut Plan, density: PlanDensity) {
     let upgrade_chance = if density == PlanDensity::Crowded { 0.3 } else { 0.12 };
     let (previous_version, upgrades) = upgrade::draw(seed, nodes, trouble_ms, upgrade_chance);
     plan.to_next_version = !previous_version.is_empty() && upgrade::draw_to_next_version(seed);
-    plan.from_level_5 = !previous_version.is_empty() && !plan.to_next_version && upgrade::draw_from_level_5(seed);
+    if !previous_version.is_empty() && !plan.to_next_version {
+        plan.inherited_level = upgrade::draw_inherited_level(seed);
+    }
     plan.previous_version = previous_version;
     plan.faults.extend(upgrades);
 

@@ -1,9 +1,10 @@
 //! Draws a rolling upgrade: all nodes start as an older version and restart as a newer one, one after the other. The
-//! versions are version 0.2 and the current one, or the current one and the next.
+//! versions are version 0.3 and the current one, or the current one and the next.
 
 use super::{Fault, FaultTarget, Plan, PlannedFault};
 use rand::RngExt;
 use seedlog_runtime::rng::keyed;
+use seedlog_state::FeatureLevel;
 
 pub(super) const KIND: &str = "upgrade";
 
@@ -40,8 +41,9 @@ pub(super) fn draw_to_next_version(seed: u64) -> bool {
     keyed(seed, &["plan".into(), KIND.into(), "next version".into()]).random_bool(0.4)
 }
 
-pub(super) fn draw_from_level_5(seed: u64) -> bool {
-    keyed(seed, &["plan".into(), KIND.into(), "level 5".into()]).random_bool(0.5)
+pub(super) fn draw_inherited_level(seed: u64) -> Option<FeatureLevel> {
+    let mut rng = keyed(seed, &["plan".into(), KIND.into(), "level 5".into()]);
+    if rng.random_bool(0.5) { Some(FeatureLevel::FIRST) } else { rng.random_bool(0.3).then_some(FeatureLevel::V0_2) }
 }
 
 fn restart(back: bool, rng: &mut impl RngExt) -> Fault {
@@ -49,11 +51,17 @@ fn restart(back: bool, rng: &mut impl RngExt) -> Fault {
 }
 
 impl Plan {
+    /// The highest feature level at which the cluster begins, if that is lower than its nodes support.
+    pub fn founding_level_max(&self) -> Option<FeatureLevel> {
+        self.inherited_level.filter(|_| !self.previous_version.is_empty())
+    }
+
     /// Whether the cluster has the feature level of version 0.2 from its start.
     pub fn has_level_6(&self) -> bool {
-        self.previous_version.is_empty() || !self.from_level_5
+        self.founding_level_max().is_none_or(|level| level >= FeatureLevel::V0_2)
     }
 }
+
 #[cfg(test)]
 mod tests {
     use super::super::plan;

@@ -18,7 +18,7 @@ impl Supervisor {
             return;
         }
 
-        let mut config = agent_config(number, &self.plan, &self.plan.config, FeatureLevel::V0_3, ADDRESS_CHANGES);
+        let mut config = agent_config(number, &self.plan, &self.plan.config, FeatureLevel::V0_4, ADDRESS_CHANGES);
         if self.plan.config.gossip_encrypted {
             config.gossip_keys = seedlog_runtime::watch::channel(gossip_keys::keys(&[self.gossip_key])).1;
         }

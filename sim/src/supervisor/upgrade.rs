@@ -79,7 +79,7 @@ impl Supervisor {
         };
         if is_changed {
             self.world.event(match (version, self.plan.to_next_version) {
-                (Version::Older, false) => format!("node {number} is of version 0.2"),
+                (Version::Older, false) => format!("node {number} is of version 0.3"),
                 (Version::Newer, false) | (Version::Older, true) => format!("node {number} is of today"),
                 (Version::Newer, true) => format!("node {number} is of the next version"),
             });

@@ -72,7 +72,7 @@ pub struct WorldState {
     pub tails: BTreeMap<(u32, TopicPartition), (u64, u64)>,
     /// The numbers of the nodes that run the older of the cluster's two versions.
     pub older_nodes: BTreeSet<u32>,
-    /// If set, the two versions are the current and the next one. Otherwise they are version 0.2 and the current
+    /// If set, the two versions are the current and the next one. Otherwise they are version 0.3 and the current
     /// version.
     pub to_next_version: bool,
     /// By machine: the node id of its disk, known from its first start.

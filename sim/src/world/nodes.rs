@@ -23,14 +23,14 @@ impl WorldState {
     pub fn level_of(&self, number: u32) -> FeatureLevel {
         match (self.older_nodes.contains(&number), self.to_next_version) {
             (false, _) => self.newest_level(),
-            (true, true) => FeatureLevel::V0_3,
-            (true, false) => FeatureLevel::V0_2,
+            (true, true) => FeatureLevel::V0_4,
+            (true, false) => FeatureLevel::V0_3,
         }
     }
 
     /// The feature level that all nodes support at the end of the run.
     pub fn newest_level(&self) -> FeatureLevel {
-        if self.to_next_version { FeatureLevel::SUPPORTED } else { FeatureLevel::V0_3 }
+        if self.to_next_version { FeatureLevel::SUPPORTED } else { FeatureLevel::V0_4 }
     }
 
     /// The machine that has this node id now.

@@ -278,12 +278,25 @@ async fn a_voter_whose_gossip_is_cut_is_removed_only_when_raft_does_not_hear_it_
 }
 
 #[tokio::test]
-async fn a_node_that_starts_in_a_cluster_of_version_0_1_stops_and_names_the_old_node() {
-    let first_level = FeatureLevel::FIRST;
-    let old = start(Config { level: first_level, founding_level_max: first_level, ..config("old", &[]) }).await;
-    let new = start(config("new", &[&old])).await;
-    let reason = clock::timeout(SOON, new.stopped()).await.expect("it stops soon").to_string();
-    assert!(reason.contains("old runs version") && reason.contains("upgrade all nodes to 0.2 first"), "{reason}");
-    new.shutdown().await;
-    old.shutdown().await;
+async fn a_node_that_starts_in_a_cluster_of_version_0_2_stops_and_names_the_old_node() {
+    for founding_level_max in [FeatureLevel::FIRST, FeatureLevel::V0_2] {
+        let old = start(Config { level: FeatureLevel::V0_2, founding_level_max, ..config("old", &[]) }).await;
+        let new = start(config("new", &[&old])).await;
+        let reason = clock::timeout(SOON, new.stopped()).await.expect("it stops soon").to_string();
+        assert!(reason.contains("old runs version") && reason.contains("upgrade all nodes to 0.3 first"), "{reason}");
+        new.shutdown().await;
+        old.shutdown().await;
+    }
+}
+
+#[tokio::test]
+async fn a_node_joins_a_cluster_of_version_0_3_at_any_level() {
+    for founding_level_max in [FeatureLevel::FIRST, FeatureLevel::V0_2, FeatureLevel::V0_3] {
+        let old = start(Config { level: FeatureLevel::V0_3, founding_level_max, ..config("old", &[]) }).await;
+        let new = start(config("new", &[&old])).await;
+        clock::timeout(SOON, new.node().monitor().ready()).await.expect("it joins soon").unwrap();
+        assert_eq!(new.node().linearize().await.unwrap().level, founding_level_max);
+        new.shutdown().await;
+        old.shutdown().await;
+    }
 }

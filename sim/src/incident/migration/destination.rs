@@ -15,7 +15,8 @@ pub const WELL_AFTER_THE_RELEASE: Duration = Duration::from_secs(35);
 
 /// Gives the cluster the level of some version. The nodes must not have started.
 pub fn draw_founding_level(context: &mut IncidentContext) {
-    let level = [FeatureLevel::FIRST, FeatureLevel::V0_2, FeatureLevel::V0_3][context.rng.random_range(0..3)];
+    let recent = if context.plan.seed.is_multiple_of(2) { FeatureLevel::V0_3 } else { FeatureLevel::V0_4 };
+    let level = [FeatureLevel::FIRST, FeatureLevel::V0_2, recent][context.rng.random_range(0..3)];
     context.nodes.iter_mut().for_each(|node| node.founding_level = level);
 }
 

@@ -90,7 +90,7 @@ pub async fn play(mut context: IncidentContext) -> ScriptResult {
 
 async fn start_copy(context: &IncidentContext, mut backup: Target) -> ScriptResult<NodeId> {
     let plan = Plan { site: COPY_SITE, nodes: 1, ..Plan::clone(&context.plan) };
-    let mut config = agent_config(1, &plan, &plan.config, FeatureLevel::V0_3, 0);
+    let mut config = agent_config(1, &plan, &plan.config, FeatureLevel::V0_4, 0);
     config.tier = Some(settings_of(&bucket_of(&context.world), &context.world));
     let machine = Handle::current().create_node().name("copy").ip(config.rpc_addr.ip()).build();
     NetSim::current().add_dns_record(&name(COPY_SITE, 1), config.rpc_addr.ip());

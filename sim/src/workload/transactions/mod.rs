@@ -102,7 +102,9 @@ impl Workload for Transactions {
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Transactions> {
         // The members may use the consumer protocol, which needs level 6.
-        plan.from_level_5 = false;
+        if !plan.has_level_6() {
+            plan.inherited_level = None;
+        }
         if rng.random_bool(0.3) {
             plan.set_buggify_point("small_compaction", 300);
         }

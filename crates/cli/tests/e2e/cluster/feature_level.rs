@@ -51,9 +51,9 @@ fn a_forwarded_call_that_only_a_later_version_can_read_is_refused_and_no_node_st
 fn a_new_cluster_starts_at_the_newest_level() {
     let cluster = Cluster::start(&[]);
     let addr = ["--addr", cluster.text(2, "rpc_addr")];
-    let has_level_7 = |member: &Value| (member["feature_level"] == 7) && (member["cluster_feature_level"] == 7);
-    within(SOON, || members(addr[1]).iter().all(has_level_7).then_some(()));
+    let has_level_8 = |member: &Value| (member["feature_level"] == 8) && (member["cluster_feature_level"] == 8);
+    within(SOON, || members(addr[1]).iter().all(has_level_8).then_some(()));
 
     let raised = text(&must(&[&["cluster", "raise-level", "--yes"], &addr[..]].concat(), b""));
-    assert_eq!(raised, "the cluster has feature level 7\n");
+    assert_eq!(raised, "the cluster has feature level 8\n");
 }
