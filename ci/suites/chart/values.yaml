@@ -75,7 +75,6 @@ seedlog:
       backup: { target: "s3://bucket/{month}", existingSecret: aws, caConfigMap: cas, schedule: "@daily", alertAfter: 26h }
     backups to a bucket without TLS: { insecure: true, backup: { target: "s3://bucket/a", existingSecret: aws } }
     tiered storage: { insecure: true, tier: { url: "s3://bucket/tier", existingSecret: aws, caConfigMap: cas } }
-    the values of version 0.2: { insecure: true, racks: null, tier: null, oidc: null, mounts: null }
     racks: { insecure: true, racks: [eu-1a, "2", "no"] }
     placement:
       insecure: true

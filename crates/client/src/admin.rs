@@ -100,7 +100,7 @@ impl Client {
         self.unary(ReportBackupRequest { has_succeeded, age_ms_max, has_gap: false }, call).await.map(drop)
     }
 
-    /// Tells the node that a scheduled backup has missed records. A node before version 0.3 takes it for a failure.
+    /// Tells the node that a scheduled backup has missed records.
     ///
     /// # Errors
     /// As [`Client::report_backup`].

@@ -83,7 +83,6 @@ pub use peer::addresses::Addresses;
 pub use peer::announce::ANNOUNCE_INTERVAL;
 pub use peer::budget::payload_bytes_max;
 pub use peer::log_start::MemberLog;
-pub use peer::report::PeerReport;
 pub use peer::{
     AppliedEntry, CoordinatorCall, CoordinatorHandler, PEER_SERVICE, add_entries_service, add_peer_service,
 };

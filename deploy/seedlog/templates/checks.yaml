@@ -8,7 +8,7 @@
 {{- if and .Values.passwords (not (include "seedlog.certificate" .)) -}}
 {{- fail "Passwords need TLS: set tls.existingSecret or tls.issuerRef" -}}
 {{- end -}}
-{{- $oidc := .Values.oidc | default dict -}}
+{{- $oidc := .Values.oidc -}}
 {{- if and $oidc.issuer (not (include "seedlog.certificate" .)) -}}
 {{- fail "Tokens need TLS: set tls.existingSecret or tls.issuerRef" -}}
 {{- end -}}
@@ -29,7 +29,7 @@
 {{- if and .Values.service.lbSourceRanges (has "NodePort" (list .Values.service.type .Values.service.externalType)) -}}
 {{- fail "service.lbSourceRanges cannot restrict a node port: remove it, or use a LoadBalancer" -}}
 {{- end -}}
-{{- if and .Values.racks (lt (len (default list .Values.racks)) (int .Values.replicaCount)) -}}
+{{- if and .Values.racks (lt (len .Values.racks) (int .Values.replicaCount)) -}}
 {{- fail "racks needs an entry for each of replicaCount pods" -}}
 {{- end -}}
 {{- if and (hasPrefix "/" .Values.backup.target) (not .Values.backup.existingClaim) -}}

@@ -2,9 +2,8 @@
 {{- $podDomain := include "seedlog.podDomain" . }}
 {{- $certificate := include "seedlog.certificate" . }}
 {{- $externalPort := include "seedlog.externalPort" . }}
-{{- /* `helm upgrade --reuse-values` from 0.2.0 has no such values. */}}
-{{- $tier := .Values.tier | default dict }}
-{{- $oidc := .Values.oidc | default dict }}
+{{- $tier := .Values.tier }}
+{{- $oidc := .Values.oidc }}
 {{- /* These nodes begin the cluster together. Further pods do not change the list: they join the cluster, and so does
        each pod that has lost its volume. */}}
 {{- $founders := list }}

@@ -22,8 +22,8 @@ pub enum NoReport {
     Unreachable,
     /// The node's own words, such as "it waits for a cluster".
     Refused(String),
-    /// The node is alive, but could not be asked.
-    Unconfirmed,
+    /// The node is alive, but a survey leaves it out because it is no member.
+    NotAsked,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,12 +67,7 @@ pub fn merge_reports(reports: &[GetServersResponse], why_silent: impl Fn(&Server
 /// As [`merge_reports`], for the reports that a node has collected. It asks only the members.
 pub fn merge_survey(survey: &SurveyServersResponse) -> Vec<NodeStatus> {
     merge_reports(&survey.reports, |listed| {
-        let is_unasked = listed.role() == Role::Unspecified && listed.is_alive();
-        if is_unasked || survey.outdated_ids.contains(&listed.id) {
-            NoReport::Unconfirmed
-        } else {
-            NoReport::Unreachable
-        }
+        if listed.role() == Role::Unspecified && listed.is_alive() { NoReport::NotAsked } else { NoReport::Unreachable }
     })
 }
 
@@ -181,7 +176,7 @@ impl fmt::Display for NoReport {
         f.write_str(match self {
             NoReport::Unreachable => "unreachable",
             NoReport::Refused(why) => why,
-            NoReport::Unconfirmed => "readiness unknown",
+            NoReport::NotAsked => "readiness unknown",
         })
     }
 }

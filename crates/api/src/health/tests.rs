@@ -1,5 +1,5 @@
 use super::*;
-use crate::v1::{GetServersResponse, Role, Server, SurveyServersResponse};
+use crate::v1::{GetServersResponse, Gossip, Liveness, Role, Server, SurveyServersResponse};
 
 /// The report of the node `own` in a cluster of three voters, which it believes to be led by `leader`.
 fn report(own: u32, leader: u32, term: u64, not_ready: &str) -> GetServersResponse {
@@ -68,8 +68,19 @@ fn a_leader_of_an_earlier_term_and_another_cluster_are_not_believed() {
 }
 
 #[test]
-fn a_member_that_is_too_old_to_report_is_neither_healthy_nor_a_problem() {
-    let reports = vec![report(2, 1, 2, ""), report(3, 1, 2, "")];
-    let verdict = HealthVerdict::of(&merge_survey(&SurveyServersResponse { reports, outdated_ids: vec!["1".into()] }));
-    assert_eq!((verdict.state, &*verdict.headline), (HealthState::Unconfirmed, "1 of 3 nodes unconfirmed"));
+fn a_survey_needs_a_report_from_each_member_and_none_from_other_nodes() {
+    let gossip = Some(Gossip { liveness: Liveness::Alive.into(), ..Gossip::default() });
+    let mut survey = SurveyServersResponse::default();
+    for own in 1..=3 {
+        let mut report = report(own, 1, 2, "");
+        report.non_members.push(Server { id: "4".into(), ..Server::default() });
+        report.servers.iter_mut().chain(&mut report.non_members).for_each(|it| it.gossip.clone_from(&gossip));
+        survey.reports.push(report);
+    }
+    let nodes = merge_survey(&survey);
+    assert_eq!(nodes[3].self_report, Err(NoReport::NotAsked));
+    assert_eq!(HealthVerdict::of(&nodes).state, HealthState::Healthy);
+
+    survey.reports.pop();
+    assert_eq!(HealthVerdict::of(&merge_survey(&survey)).headline, "1 of 3 nodes unreachable");
 }

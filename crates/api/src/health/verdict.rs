@@ -5,8 +5,6 @@ use super::{NoReport, NodeRole, NodeStatus, access_findings};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthState {
     Healthy,
-    /// No problem is known, but some members are only known to be alive.
-    Unconfirmed,
     /// The cluster has a leader that is ready, and a problem.
     Degraded,
     /// The cluster has no leader that is ready.
@@ -26,14 +24,13 @@ impl HealthState {
     pub fn name(self) -> &'static str {
         match self {
             HealthState::Healthy => "healthy",
-            HealthState::Unconfirmed => "unconfirmed",
             HealthState::Degraded => "degraded",
             HealthState::Unavailable => "unavailable",
         }
     }
 
     pub fn has_problem(self) -> bool {
-        matches!(self, HealthState::Degraded | HealthState::Unavailable)
+        self != HealthState::Healthy
     }
 }
 
@@ -43,10 +40,8 @@ impl HealthVerdict {
         let leader = members.iter().find(|member| member.role == NodeRole::Leader);
         let is_leader_unready = leader.is_some_and(|leader| leader.self_report.is_ok() && !leader.is_ready());
         let ready = members.iter().filter(|member| member.is_ready()).count();
-        let count = |why: NoReport| members.iter().filter(|it| it.self_report.as_ref().err() == Some(&why)).count();
-        let unreachable = count(NoReport::Unreachable);
-        let unconfirmed = count(NoReport::Unconfirmed);
-        let unready = members.len() - ready - unconfirmed;
+        let unreachable = members.iter().filter(|member| member.self_report == Err(NoReport::Unreachable)).count();
+        let unready = members.len() - ready;
         let problems = problems(nodes);
 
         let of_all = format!("of {} {}", members.len(), if members.len() == 1 { "node" } else { "nodes" });
@@ -60,17 +55,11 @@ impl HealthVerdict {
             (HealthState::Degraded, format!("{unready} {of_all} not ready"))
         } else if !problems.is_empty() {
             (HealthState::Degraded, "Cluster has a problem".to_owned())
-        } else if unconfirmed > 0 {
-            (HealthState::Unconfirmed, format!("{unconfirmed} {of_all} unconfirmed"))
         } else {
             (HealthState::Healthy, "Cluster healthy".to_owned())
         };
 
-        let judgement = match state {
-            HealthState::Healthy => "is healthy",
-            HealthState::Unconfirmed => "reports no problem",
-            HealthState::Degraded | HealthState::Unavailable => "has a problem",
-        };
+        let judgement = if state.has_problem() { "has a problem" } else { "is healthy" };
         let leadership = match (leader, members.iter().find(|member| member.listed.is_leader)) {
             (Some(leader), _) if is_leader_unready => {
                 format!("{} is the leader but is not ready", leader.name_and_id())
@@ -79,11 +68,7 @@ impl HealthVerdict {
             (None, Some(last)) => format!("no leader (the last leader was {})", last.name_and_id()),
             (None, None) => "no leader".to_owned(),
         };
-        let mut summary = format!("The cluster {judgement}: {leadership}, {ready} {of_all} ready");
-        if unconfirmed > 0 {
-            summary += &format!(", {unconfirmed} alive with unknown readiness");
-        }
-        summary += ".";
+        let mut summary = format!("The cluster {judgement}: {leadership}, {ready} {of_all} ready.");
         summary.extend(problems.iter().map(|problem| format!(" {problem}.")));
         HealthVerdict { state, headline, summary }
     }
@@ -101,7 +86,6 @@ fn problems(nodes: &[NodeStatus]) -> Vec<String> {
         let name = member.name_and_id();
         match &member.self_report {
             Ok(own) if member.is_ready() => problems.extend(own.problems.iter().map(|it| format!("{name}: {it}"))),
-            Err(NoReport::Unconfirmed) => {}
             _ => problems.push(format!("{name}: {}", member.state_text())),
         }
     }

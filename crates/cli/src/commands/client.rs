@@ -32,16 +32,10 @@ Examples:
   seedlog client list --output json | jq '.clients[] | select(.throttle_ms > 0)'";
 
 pub async fn list(connection: Connection, format: Output) -> Exit {
-    let RespondingNode { addr, client, members } = connect::node(&connection).await?;
+    let RespondingNode { addr, client, .. } = connect::node(&connection).await?;
     let list = client.list_clients().await.map_err(|error| Failure::call(&addr, error))?;
-    if list.nodes.is_empty() && members.servers.len() > 1 {
-        eprintln!("seedlog: the node at {addr} has version 0.2, and lists only its own clients");
-    }
     for node in &list.missing_nodes {
-        eprintln!(
-            "seedlog: the list lacks the clients of {}, which is unreachable or has version 0.2",
-            printable::line(node)
-        );
+        eprintln!("seedlog: the list lacks the clients of {}, which is unreachable", printable::line(node));
     }
     let ListClientsResponse { clients, shares, omitted_clients, .. } = &list;
     let omitted = u64::from(*omitted_clients);

@@ -21,8 +21,7 @@ with two voters is never healthy, because neither of them can restart without an
 
 Exits with 0 if the cluster is healthy, and with 1 otherwise. To check only that one node
 responds, use `seedlog node ping`. If only the node at --addr is reachable, for example through a load balancer,
-that node asks the others. Version 0.2 takes no part in this; the command then says that the readiness of some members
-is unknown, and exits with 0 if they are alive.
+that node asks the others.
 
 ROLE       leader, voter, learner (receives the log, does not vote yet), or non-member:
            a node known only through gossip, such as a removed node

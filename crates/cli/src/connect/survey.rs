@@ -53,19 +53,12 @@ pub async fn ask_directly(first: GetServersResponse, dialer: &Dialer) -> Vec<Nod
 
 /// Completes the result of [`ask_directly`] if this machine cannot choose its node, as through a load balancer or a
 /// forwarded port. The node `first` then asks the others.
-pub async fn complete_through(first: &RespondingNode, mut nodes: Vec<NodeStatus>) -> Vec<NodeStatus> {
+pub async fn complete_through(first: &RespondingNode, nodes: Vec<NodeStatus>) -> Vec<NodeStatus> {
     let reached = nodes.iter().filter(|node| node.self_report != Err(NoReport::Unreachable)).count();
     if nodes.len() == reached || (reached > 1 && !have_one_address(&nodes)) {
         return nodes;
     }
-    if let Ok(survey) = first.client.survey_servers().await {
-        return merge_survey(&survey);
-    }
-    // A node of version 0.2 cannot ask the others, so only gossip is left.
-    for node in nodes.iter_mut().filter(|node| node.self_report.is_err() && node.listed.is_alive()) {
-        node.self_report = Err(NoReport::Unconfirmed);
-    }
-    nodes
+    first.client.survey_servers().await.map_or(nodes, |survey| merge_survey(&survey))
 }
 
 /// Whether several members have the same address, that of a load balancer. A command cannot choose its node then.

@@ -6,7 +6,6 @@ use seedlog_api::raft_v1::{AnnounceRequest, QuotaUsage};
 use seedlog_runtime::Mutex;
 use seedlog_runtime::clock::{self, Instant};
 use seedlog_runtime::ids::NodeId;
-use seedlog_state::FeatureLevel;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -59,7 +58,7 @@ impl Monitor {
     }
 
     /// Sends this node's rack and `usage` to the other members, unless both are empty. Takes at most
-    /// [`ANNOUNCE_INTERVAL`], and does not retry. Members of an older version are left out.
+    /// [`ANNOUNCE_INTERVAL`], and does not retry.
     pub async fn announce(&self, usage: Vec<QuotaUsage>) {
         let rack = self.node.config().rack.clone().unwrap_or_default();
         if rack.is_empty() && usage.is_empty() {
@@ -68,8 +67,7 @@ impl Monitor {
 
         let status = self.status();
         let peers = self.node.peers();
-        let is_told = |member: &&crate::Member| member.node_id != status.node_id && member.level >= FeatureLevel::V0_3;
-        let calls = status.members.iter().filter(is_told).map(|member| async {
+        let calls = status.members.iter().filter(|member| member.node_id != status.node_id).map(|member| async {
             let peer = peers.connection(member.node_id, &member.rpc_addr).ok()?;
             let request =
                 AnnounceRequest { route: peers.route(member.node_id), rack: rack.clone(), usage: usage.clone() };

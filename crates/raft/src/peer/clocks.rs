@@ -15,11 +15,9 @@ pub struct PeerClocks {
 }
 
 impl PeerClocks {
-    /// Records a node's wall clock. A `clock_ms` of 0 comes from a version that does not report it, and is ignored.
+    /// Records a node's wall clock.
     pub fn note(&self, node_id: NodeId, clock_ms: u64) {
-        if clock_ms > 0 {
-            self.heard.lock().insert(node_id, (clock_ms, clock::now()));
-        }
+        self.heard.lock().insert(node_id, (clock_ms, clock::now()));
     }
 
     /// The time that the clocks of a majority of `voters` have reached. `own` is this node's id and the time of its
@@ -49,7 +47,9 @@ mod tests {
     fn majority_time_ms(clocks: &[Option<u64>]) -> Option<i64> {
         let peers = PeerClocks::default();
         for (node_id, clock) in (1..).zip(clocks).skip(1) {
-            peers.note(NodeId(node_id), clock.unwrap_or(0));
+            if let Some(clock_ms) = *clock {
+                peers.note(NodeId(node_id), clock_ms);
+            }
         }
         let voters = (1..=clocks.len() as u64).map(NodeId).collect();
         let majority = peers.majority_time_ms((NodeId(1), clocks[0].unwrap()), &voters)? as i64 - NOW as i64;

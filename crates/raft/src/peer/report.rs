@@ -7,19 +7,12 @@ use prost::Message;
 use seedlog_api::raft_v1::{ReportRequest, ReportResponse, ReportSubject};
 use seedlog_runtime::rpc::node_wire as as_encoded;
 use std::time::Duration;
-use tonic::{Code, Status};
+use tonic::Status;
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns this node's encoded report. `None` if it has none on this subject, or no longer serves.
 pub type ReportSource = Box<dyn Fn(ReportSubject) -> Option<Vec<u8>> + Send + Sync>;
-
-pub enum PeerReport<T> {
-    Given(T),
-    /// The member responds, but has version 0.2.
-    Outdated,
-    Missing,
-}
 
 impl Monitor {
     /// Sets what this node reports to the others. Only the first call has an effect.
@@ -27,16 +20,13 @@ impl Monitor {
         let _ = self.node.group.process.report_source.set(source);
     }
 
-    /// Asks all other members at once.
-    pub async fn peer_reports<T: Message + Default>(&self, subject: ReportSubject) -> Vec<(Member, PeerReport<T>)> {
+    /// Asks all other members at once. A member that does not respond has no report.
+    pub async fn peer_reports<T: Message + Default>(&self, subject: ReportSubject) -> Vec<(Member, Option<T>)> {
         let status = self.status();
         let others = status.members.into_iter().filter(|member| member.node_id != status.node_id);
         let calls = others.map(|member| async move {
-            let report = match self.request_report(&member, subject).await {
-                Ok(response) => T::decode(response.report).map_or(PeerReport::Missing, PeerReport::Given),
-                Err(status) if status.code() == Code::Unimplemented => PeerReport::Outdated,
-                Err(_) => PeerReport::Missing,
-            };
+            let response = self.request_report(&member, subject).await;
+            let report = response.ok().and_then(|response| T::decode(response.report).ok());
             (member, report)
         });
         futures_util::future::join_all(calls).await

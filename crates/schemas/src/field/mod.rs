@@ -15,8 +15,6 @@ pub use syntax::BadFieldCondition;
 #[derive(Debug, Clone, PartialEq)]
 pub struct FieldCondition {
     pub comparisons: Vec<Comparison>,
-    /// Whether this is one `=` on a path without brackets. A node of version 0.2 misreads any other condition.
-    pub is_plain_equality: bool,
 }
 
 /// One field, an operator and a value. The path names nested fields. An array without an index matches if one of its

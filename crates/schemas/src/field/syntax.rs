@@ -61,8 +61,7 @@ impl FromStr for FieldCondition {
             check_literal(&value, operator)?;
             comparisons.push(Comparison { path: parse_path(path)?, operator, value });
             if after.is_empty() {
-                let is_plain_equality = comparisons.len() == 1 && operator == Operator::Equal && !path.contains('[');
-                return Ok(FieldCondition { comparisons, is_plain_equality });
+                return Ok(FieldCondition { comparisons });
             }
             rest = &after[AND.find(after).filter(|and| and.start() == 0).ok_or_else(syntax_error)?.end()..];
         }

@@ -100,10 +100,3 @@ fn other_queries_are_refused() {
         assert!(given.parse::<FieldCondition>().is_err(), "{given}");
     }
 }
-
-#[test]
-fn only_one_equality_without_brackets_is_for_a_node_of_version_0_2() {
-    let is_plain = |given: &str| given.parse::<FieldCondition>().unwrap().is_plain_equality;
-    assert!(is_plain("a.b = Tom and Jerry"));
-    assert!(!["a[*].b = 1", "a[0] = 1", "a > 1", "a = 1 and b = 2"].into_iter().any(is_plain));
-}

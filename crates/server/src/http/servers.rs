@@ -83,7 +83,7 @@ fn node_health_json(node: &NodeStatus) -> Value {
         Ok(_) if !node.is_ready() => "not_ready",
         Ok(own) if !own.problems.is_empty() => "degraded",
         Ok(_) => "healthy",
-        Err(NoReport::Unconfirmed) => "unconfirmed",
+        Err(NoReport::NotAsked) => "unconfirmed",
         Err(NoReport::Unreachable | NoReport::Refused(_)) => "unreachable",
     };
     json!({

@@ -8,8 +8,7 @@ use crate::service::Service;
 use prost::Message as _;
 use seedlog_api::ApiError;
 use seedlog_api::raft_v1::ReportSubject;
-use seedlog_api::v1::{SurveyServersRequest, SurveyServersResponse};
-use seedlog_raft::PeerReport;
+use seedlog_api::v1::{GetServersResponse, SurveyServersRequest, SurveyServersResponse};
 use std::sync::Arc;
 
 /// Lets the node answer the surveys of others. A report is written for a caller without an identity, so with access
@@ -30,16 +29,9 @@ pub async fn survey_servers(
     diagnostics: &Diagnostics,
     _: SurveyServersRequest,
 ) -> Result<SurveyServersResponse, ApiError> {
-    let peer_reports = service.open_status()?.peer_reports(ReportSubject::Servers).await;
-    let mut survey =
-        SurveyServersResponse { reports: vec![known_servers(service, diagnostics)], outdated_ids: Vec::new() };
-    for (member, report) in peer_reports {
-        match report {
-            PeerReport::Given(report) => survey.reports.push(report),
-            PeerReport::Outdated => survey.outdated_ids.push(member.node_id.to_string()),
-            PeerReport::Missing => {}
-        }
-    }
-    survey.reports.iter_mut().for_each(|report| use_callers_addrs(service, report));
-    Ok(survey)
+    let peer_reports = service.open_status()?.peer_reports::<GetServersResponse>(ReportSubject::Servers).await;
+    let mut reports = vec![known_servers(service, diagnostics)];
+    reports.extend(peer_reports.into_iter().filter_map(|(_, report)| report));
+    reports.iter_mut().for_each(|report| use_callers_addrs(service, report));
+    Ok(SurveyServersResponse { reports, ..SurveyServersResponse::default() })
 }

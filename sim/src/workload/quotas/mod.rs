@@ -10,7 +10,6 @@ use crate::client::kafka::*;
 use crate::client::*;
 use crate::health::RECOVERY_NS;
 use seedlog_raft::ANNOUNCE_INTERVAL;
-use seedlog_state::FeatureLevel;
 use seedlog_state::quotas::QuotaKind;
 
 /// The number of the client.
@@ -152,9 +151,8 @@ impl ThrottledClient {
 
     /// Moves to the next node, once that has heard of the client's usage. Returns false if it may never hear of it.
     async fn move_on(&mut self) -> bool {
-        let ClientContext { plan, world, .. } = &self.context;
-        let announces = |(_, agent): &(u32, Arc<Agent>)| agent.node().monitor().level() >= FeatureLevel::V0_3;
-        if plan.nodes == 1 || plan.network.loss_per_mille > 0 || !world.agents().iter().all(announces) {
+        let plan = &self.context.plan;
+        if plan.nodes == 1 || plan.network.loss_per_mille > 0 {
             return false;
         }
         clock::sleep(ANNOUNCE_INTERVAL * 3 / 2).await;

@@ -14,7 +14,6 @@ use crate::printable;
 use crate::process::signals::Signals;
 use seedlog_client::{Bookmarks, SearchRange, SearchRequest, SearchResponse, TopicClient};
 use seedlog_runtime::{clock, select};
-use seedlog_schemas::FieldCondition;
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 
@@ -164,7 +163,7 @@ impl TopicSearch {
             let ranges = self.ranges.drain(..ranges_max.min(self.ranges.len())).collect();
             let step = self.client.search(SearchRequest { max_records, ranges, ..self.request.clone() }).await;
             let mut step = step.map_err(|error| Failure::call(&self.addr, error))?;
-            self.advance(&mut step)?;
+            self.advance(&mut step);
             if step.records.is_empty() {
                 continue;
             }
@@ -184,11 +183,7 @@ impl TopicSearch {
     }
 
     /// Adds the counts of a step, and takes its remaining ranges.
-    fn advance(&mut self, step: &mut SearchResponse) -> Result<(), Failure> {
-        let needs_new_syntax = |condition: FieldCondition| !condition.is_plain_equality;
-        if step.compared_fields.is_empty() && self.request.field_condition.parse().is_ok_and(needs_new_syntax) {
-            return Err(Failure::new("a node of version 0.2 supports only one FIELD = VALUE, without an array index"));
-        }
+    fn advance(&mut self, step: &mut SearchResponse) {
         for field in &step.compared_fields {
             *self.was_field_found.entry(field.path.clone()).or_default() |= field.was_found;
         }
@@ -203,7 +198,6 @@ impl TopicSearch {
         }
         self.ranges.splice(..0, step.remaining.drain(..));
         self.offsets = self.searched_offsets + offset_count(&self.ranges);
-        Ok(())
     }
 
     fn summary(&self, topic: &str) -> String {

@@ -8,7 +8,6 @@ use crate::usage::client_traffic::RecentTraffic;
 use seedlog_api::ApiError;
 use seedlog_api::raft_v1::ReportSubject;
 use seedlog_api::v1::{ClientUsage, ListClientsRequest, ListClientsResponse};
-use seedlog_raft::PeerReport;
 use seedlog_runtime::clock;
 use seedlog_runtime::memory::accounts;
 use shares::{AllShares, LISTED_SHARES_MAX};
@@ -38,8 +37,8 @@ pub async fn list_clients(service: &Service, request: ListClientsRequest) -> Res
     let leader_id = service.monitor().status().leader_id;
     for (member, report) in service.monitor().peer_reports(ReportSubject::Clients).await {
         match report {
-            PeerReport::Given(list) => add_node(&mut all, list, leader_id == Some(member.node_id)),
-            PeerReport::Outdated | PeerReport::Missing => all.missing_nodes.push(member.name),
+            Some(list) => add_node(&mut all, list, leader_id == Some(member.node_id)),
+            None => all.missing_nodes.push(member.name),
         }
     }
     Ok(most_important(all))

@@ -13,7 +13,7 @@ const isThisNode = (server) => server.version !== undefined;
 /** The node that serves the page, from the response of `/v1/servers`. */
 export const thisNode = ({ servers, non_members }) => servers.concat(non_members).find(isThisNode);
 
-const CLUSTER_TONES = { healthy: "good", unconfirmed: "neutral", degraded: "warn", unavailable: "bad" };
+const CLUSTER_TONES = { healthy: "good", degraded: "warn", unavailable: "bad" };
 const NODE_BADGES = {
   healthy: badge("good", "Healthy"),
   degraded: badge("warn", "Has a problem"),
