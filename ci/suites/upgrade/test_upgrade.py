@@ -118,7 +118,7 @@ def enable_tiering(operator: Operator) -> None:
     cluster = operator.cluster
     for node in cluster.nodes:
         node.command.append(TIER)
-        operator.restart(node, CURRENT)
+        operator.restart(node, cluster.program)
     for topic in TIERED_TOPICS:
         cluster.seedlog("topic", "set", topic, "--local-max-age=30s", "--config=segment.ms=1000", "--yes")
     eventually("each topic has evicted records", lambda: all(any(evicted_ends(cluster, it)) for it in TIERED_TOPICS))
@@ -134,14 +134,22 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
         members = [stack.enter_context(contextlib.ExitStack()) for _ in range(2)]
         for member in members:
             member.enter_context(workers.member("classic"))
+        cluster.seedlog("group", "set", SHARE_GROUP, FROM_THE_START)
+        share_member = stack.enter_context(contextlib.ExitStack())
+        share_member.enter_context(workers.share_member(cluster.brokers, login(cluster)))
 
         def wait_for_progress() -> None:
             bank.wait_for_new_receipt("streams")
             wait_for_growth("the group reads", lambda: len(workers.processed))
+            wait_for_growth("the share group works", lambda: len(workers.accepted))
             count = operator.backup_count
             eventually("another backup is taken", lambda: operator.backup_count > count or backups.done())
 
         with bank.open_for_business(), events.flowing(), repeating(operator.take_backup, pause_seconds=1) as backups:
+            with operator.mirroring():
+                wait_for_progress()
+                enable_tiering(operator)
+
             for program in CURRENT, PREVIOUS, CURRENT:
                 with operator.mirroring():
                     wait_for_progress()
@@ -151,7 +159,7 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
                 cluster.program = program
 
             with operator.mirroring():
-                assert "6 of 7" in cluster.seedlog("status").decode()
+                assert "7 of 8" in cluster.seedlog("status").decode()
                 events_before_raise = read_updates(cluster, "events")
                 backup_before_raise = cluster.directory / "before-raise"
                 cluster.seedlog("backup", "create", backup_before_raise)
@@ -165,13 +173,8 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
                 assert describe(cluster, GROUP)["protocol"] == "consumer"
                 wait_for_progress()
 
-                enable_tiering(operator)
-                wait_for_progress()
-                cluster.seedlog("group", "set", SHARE_GROUP, FROM_THE_START)
-                members.append(stack.enter_context(contextlib.ExitStack()))
-                members[-1].enter_context(workers.share_member(cluster.brokers, login(cluster)))
-                wait_for_growth("the share group works", lambda: len(workers.accepted))
-                wait_for_progress()
+                evicted_before = sum(evicted_ends(cluster, "events"))
+                eventually("the eviction goes on", lambda: sum(evicted_ends(cluster, "events")) > evicted_before)
 
         bank.check_receipts_and_entries()
         bank.check_balances()
@@ -180,7 +183,7 @@ def test_applications_a_mirror_and_backups_continue_through_an_upgrade(cluster, 
         eventually("the share group has finished all events", lambda: lag(cluster, SHARE_GROUP) == 0)
         assert set(workers.accepted) == set(events.sent)
         streams.stop()
-        for member in members:
+        for member in [*members, share_member]:
             member.close()
         assert " ERROR " not in streams.log_file.read_text()
 
@@ -211,6 +214,7 @@ def restore_with_previous_release(cluster: SeedlogCluster, backup: Path) -> Seed
     restored = single_node_beside(cluster)
     [node] = restored.nodes
     node.command[0] = PREVIOUS
+    node.command.append(TIER)
     run(PREVIOUS, "backup", "restore", backup, node.data_directory)
     return restored
 

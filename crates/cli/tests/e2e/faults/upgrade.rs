@@ -67,9 +67,9 @@ fn a_cluster_is_upgraded_and_goes_back_until_its_feature_level_is_raised() {
             Some(levels(trial)).filter(|levels| *levels != before && levels.iter().all(|level| *level == levels[0]))
         });
         // No restart has raised the level, and the status says how to do it.
-        assert_eq!(upgraded[0], "6 of 7");
+        assert_eq!(upgraded[0], "7 of 8");
         let status = text(&run(&["status", "--addr", &trial.cluster.address(0)], b"").stdout);
-        assert!(status.contains("With level 7, ") && status.contains("seedlog cluster raise-level"), "{status}");
+        assert!(status.contains("support level 8") && status.contains("seedlog cluster raise-level"), "{status}");
 
         let raised = text(&must(&["cluster", "raise-level", "--yes", "--addr", &trial.cluster.address(0)], b""));
         eprintln!("{before:?}, then {upgraded:?}; {raised}");

@@ -43,6 +43,37 @@ fn a_growing_file_is_appended_once_and_an_incomplete_or_bad_line_can_be_correcte
 }
 
 #[test]
+fn a_state_of_version_0_2_keeps_its_lines_without_a_key_as_records() {
+    const RESUME_WITH_KEYS: &str = "produce -t users -K : --resume users";
+    let (_node, user) = begun();
+    let edit_state = |edit: fn(&mut Value)| {
+        let mut state = serde_json::from_str(&user.read("users.seedlog")).unwrap();
+        edit(&mut state);
+        user.write("users.seedlog", state.to_string());
+    };
+    user.must("topic create users --partitions 3");
+    let mut lines = "a:1\n".to_owned();
+    let mut append_and_resume = |appended: &str| {
+        lines += appended;
+        user.write("users", &lines);
+        user.must(RESUME_WITH_KEYS);
+    };
+    append_and_resume("");
+
+    // Sends the next lines as version 0.2 did, and leaves the state that it wrote.
+    edit_state(|state| state["lenient_lines"] = 4.into());
+    append_and_resume("\nno key\nb:2\n");
+    edit_state(|state| _ = state.as_object_mut().unwrap().remove("lenient_lines").unwrap());
+
+    append_and_resume("\nc:3\n");
+    append_and_resume("d:4\n");
+    let records = user.must("consume -t users --format %k=%s;");
+    let mut records = Vec::from_iter(records.split_terminator(';'));
+    records.sort_unstable();
+    assert_eq!(records, ["=", "=no key", "a=1", "b=2", "c=3", "d=4"]);
+}
+
+#[test]
 fn a_symbolic_link_has_the_state_of_its_file() {
     let (_node, user) = begun();
     std::os::unix::fs::symlink("f", user.path("link")).unwrap();
