@@ -46,7 +46,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
-        with: { python-version-file: .python-version }
+        with: { python-version: "3.15" }
       - uses: PyO3/maturin-action@v1
         with:
           working-directory: deploy/python
