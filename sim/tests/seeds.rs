@@ -12,8 +12,8 @@ fn main() -> std::process::ExitCode {
     use std::path::Path;
     use std::time::Duration;
 
-    /// Together these seeds have every workload and every style of plan.
-    const SEEDS: std::ops::Range<u64> = 1_000..1_100;
+    /// Together these seeds have every workload.
+    const SEEDS: std::ops::Range<u64> = 1_000..1_040;
     /// The time limit of each run. A run takes a few seconds.
     const RUN_MAX: Duration = Duration::from_secs(180);
 

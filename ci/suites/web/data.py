@@ -1,5 +1,6 @@
 """Prepares and inspects the data of a node without the browser."""
 
+import base64
 from urllib.parse import quote
 
 from fixtures import Node
@@ -32,3 +33,7 @@ def commit(node: Node, group: str, topic: str, offsets: list[int]) -> None:
 
 def committed(node: Node, group: str) -> list[int]:
     return [it["offset"] for it in node.http(f"/v1/groups/{group}/offsets")["offsets"]]
+
+
+def encoded(data: bytes) -> str:
+    return base64.b64encode(data).decode()

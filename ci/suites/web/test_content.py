@@ -1,11 +1,13 @@
 """Whatever clients write is shown as text, and unchanged."""
 
 import contextlib
+import uuid
 
 from confluent_kafka import Consumer
 from playwright.sync_api import expect
 
-from web.data import commit, write
+from fixtures.orders import FIRST_ID
+from web.data import commit, encoded, write
 
 MARKUP = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
 
@@ -74,6 +76,21 @@ def test_unusual_records(ui, node, topic):
     with ui.page.expect_download() as download:
         ui.button("Download").nth(1).click()
     assert download.value.path().read_text() == large
+
+
+def test_binary_keys_are_shown_and_found(ui, node, topic):
+    identifier = uuid.UUID("123e4567-e89b-12d3-a456-426614174000")
+    keys = {"Integer": ("-7", b"\xff\xff\xff\xf9"), "Long": (str(FIRST_ID), FIRST_ID.to_bytes(8))}
+    keys["Binary UUID"] = (str(identifier), identifier.bytes)
+    write(node, topic, [{"key": encoded(key), "value_text": name} for name, (_, key) in keys.items()])
+
+    for name, (text, _) in keys.items():
+        ui.open(f"topics/{topic}")
+        ui.choose("Keys", name)
+        expect(ui.rows.filter(has_text=name)).to_contain_text(text)
+        ui.choose("Match", "Key equals")
+        ui.search(text)
+        expect(ui.values).to_have_text([name])
 
 
 def test_a_search_continues_from_an_absurd_timestamp(ui, node, topic):

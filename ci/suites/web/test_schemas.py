@@ -1,13 +1,11 @@
 """Records with schemas in the web UI, the HTTP API and the CLI, with a real registry and real serializers."""
 
-import base64
 import http.server
 import json
 import socket
 import threading
 import urllib.error
 import urllib.request
-import uuid
 
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -17,7 +15,7 @@ from playwright.sync_api import expect
 from fixtures import STABLE_LEADER, SeedlogCluster, until
 from fixtures.orders import ENCODINGS, FIRST_ID, avro_key, order
 from fixtures.registry import schema_registry
-from web.data import write
+from web.data import encoded, write
 
 ORDERS = 1000
 WANTED = 777
@@ -48,10 +46,7 @@ def cluster(registry):
         yield cluster
 
 
-def encoded(data: bytes) -> str:
-    return base64.b64encode(data).decode()
-
-
+@pytest.mark.nightly
 def test_one_search_finds_an_order_in_all_encodings_and_versions(ui):
     ui.open("topics/orders")
     for match, text in [
@@ -83,6 +78,7 @@ def test_one_search_finds_an_order_in_all_encodings_and_versions(ui):
         value.click()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("flags", [[], ["--group=readers"], ["--search=gift-wrap"]])
 def test_the_cli_prints_each_order_as_it_was_written(cluster, flags):
     lines = cluster.seedlog("consume", "orders", "--decode", "--json", *flags).splitlines()
@@ -93,6 +89,7 @@ def test_the_cli_prints_each_order_as_it_was_written(cluster, flags):
     assert with_key[5]["key_text"] == '"order-5"'
 
 
+@pytest.mark.nightly
 def test_the_cli_decodes_only_if_it_is_asked_to_and_reports_failures(cluster):
     assert cluster.seedlog("consume", "orders", "-p1", "-n1").startswith(b"\0\0\0\0")
     assert b"--decode also searches" in cluster.try_seedlog("consume", "orders", "--search=absent").stderr
@@ -106,6 +103,7 @@ def test_the_cli_decodes_only_if_it_is_asked_to_and_reports_failures(cluster):
     assert b"cannot decode offset 2000 of partition 0" in last.stderr
 
 
+@pytest.mark.nightly
 def test_reads_and_tails_over_http_are_decoded_on_request(node):
     assert "value_decoded" not in node.http("/v1/topics/orders/records?partition=1")["records"][0]
     read = node.http("/v1/topics/orders/records?partition=1&decode=true")["records"][3]
@@ -117,21 +115,6 @@ def test_reads_and_tails_over_http_are_decoded_on_request(node):
 
     with pytest.raises(urllib.error.HTTPError, match="400"):
         node.http("/v1/topics/orders/schema?partition=0&offset=2000")
-
-
-def test_binary_keys_are_shown_and_found(ui, node, topic):
-    identifier = uuid.UUID("123e4567-e89b-12d3-a456-426614174000")
-    keys = {"Integer": ("-7", b"\xff\xff\xff\xf9"), "Long": (str(FIRST_ID), FIRST_ID.to_bytes(8))}
-    keys["Binary UUID"] = (str(identifier), identifier.bytes)
-    write(node, topic, [{"key": encoded(key), "value_text": name} for name, (_, key) in keys.items()])
-
-    for name, (text, _) in keys.items():
-        ui.open(f"topics/{topic}")
-        ui.choose("Keys", name)
-        expect(ui.rows.filter(has_text=name)).to_contain_text(text)
-        ui.choose("Match", "Key equals")
-        ui.search(text)
-        expect(ui.values).to_have_text([name])
 
 
 def test_without_a_registry_the_ui_names_the_setting(connect):

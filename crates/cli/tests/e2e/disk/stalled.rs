@@ -31,6 +31,7 @@ fn readyz(node: &Node) -> (u16, String) {
 }
 
 #[test]
+#[ignore = "replicates 512 MiB: ci/nightly runs it"]
 fn a_leader_whose_disk_stalls_takes_little_memory_says_so_and_transfers_the_leadership_until_the_disk_is_back() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Preloaded::start(dir.path(), STALLED_DISK, &[]);

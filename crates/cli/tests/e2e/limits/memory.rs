@@ -174,6 +174,7 @@ async fn readers_that_do_not_read_are_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "lists 900 topics 500 times: ci/nightly runs it"]
 async fn small_requests_for_all_topics_count_these_topics() {
     let small = Small::start();
     let client = seedlog_client::Client::connect(&small.node.rpc).unwrap();

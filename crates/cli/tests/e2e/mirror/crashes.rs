@@ -51,6 +51,7 @@ fn load(runtime: &Runtime, source: &Side, stop: Arc<AtomicBool>) -> JoinHandle<u
 }
 
 #[test]
+#[ignore = "keeps six nodes busy: ci/nightly runs it"]
 fn both_logs_are_equal_in_the_end_although_nodes_and_the_mirror_are_killed() {
     let mut source = Side::start("source");
     let mut destination = Side::start("destination");

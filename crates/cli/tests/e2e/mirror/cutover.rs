@@ -235,6 +235,7 @@ fn an_abandoned_cutover_deletes_nothing() {
 }
 
 #[test]
+#[ignore = "copies 150 MB of keys: ci/nightly runs it"]
 fn a_cutover_does_not_hold_the_keys_of_a_compacted_topic_in_memory() {
     let it = Move::start();
     it.source.must("topic create t --cleanup-policy compact");

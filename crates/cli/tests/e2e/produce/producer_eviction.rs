@@ -10,6 +10,7 @@ async fn write(producer: &Producer, value: &'static str) -> Result<u64, Error> {
 }
 
 #[test]
+#[ignore = "writes 24,000 batches: ci/nightly runs it"]
 fn wide_producers_do_not_displace_an_active_one() {
     let node = Node::start_with(&[]);
     let dir = tempfile::tempdir().unwrap();

@@ -229,6 +229,7 @@ fn a_forgotten_producer_is_replaced_only_if_all_its_lines_were_acknowledged() {
 }
 
 #[test]
+#[ignore = "writes 150,000 lines of JSON: ci/nightly runs it"]
 fn each_line_is_appended_once_although_producers_and_the_leader_are_killed_and_the_topic_grows() {
     const ROUND: u64 = 30_000;
     let cluster = Cluster::start(&[]);

@@ -1,7 +1,7 @@
 //! A small message that would take much memory.
 
 use crate::fixtures::memory::sample;
-use crate::fixtures::requests::{grpc, produce};
+use crate::fixtures::requests::grpc;
 use crate::fixtures::tls::Secured;
 use bytes::Bytes;
 use prost::Message as _;
@@ -11,10 +11,10 @@ use seedlog_api::v1::{ProduceRequest, Record};
 async fn a_message_of_very_many_empty_records_is_refused_before_it_is_decoded() {
     let Secured { node, certs, .. } = &Secured::start(|_| {});
     let before = sample(node.pid()).own;
-    let records = vec![Record::default(); 4 << 20];
-    let message = ProduceRequest { records, ..produce("") }.encode_to_vec();
-    assert!(message.len() < 9 << 20, "{}", message.len());
-    let message = Bytes::from(message).slice(..8 << 20);
+    // Protobuf merges concatenated messages.
+    let one_record = ProduceRequest { records: vec![Record::default()], ..ProduceRequest::default() }.encode_to_vec();
+    let message = Bytes::from(one_record.repeat(4 << 20));
+    assert_eq!(message.len(), 8 << 20);
     let channel = certs.dialer("root-client").channel(&node.rpc).unwrap();
     assert_eq!(grpc(&channel, "log.v1.Log/Produce", message).await, "InvalidArgument");
     let after = sample(node.pid()).own;
