@@ -4,8 +4,8 @@
 # The settings of .ci/run and ci/nightly, which compile each crate once and do not debug the programs.
 build_for_one_run() {
     export CARGO_INCREMENTAL=0 CARGO_PROFILE_SIMDEV_CODEGEN_UNITS=2
-    # A panic names its line without debug information, too.
-    export CARGO_PROFILE_DEV_DEBUG=0
+    # A panic names its line without debug information and symbols, too.
+    export CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_DEV_STRIP=symbols
     # The optimisation of a real release (ci/release) takes more than five minutes.
     export CARGO_PROFILE_DIST_LTO=off CARGO_PROFILE_DIST_CODEGEN_UNITS=16
 }
@@ -35,11 +35,18 @@ ignored_tests() {
     for name in $names; do e2e -- --ignored --show-output --exact "$name"; done
 }
 
-# in_simulation SUBCOMMAND ARGUMENT..: cargo with the flags and the target directory of `cargo sim`
-in_simulation() { RUSTFLAGS="--cfg madsim" cargo "$1" --profile simdev --target-dir target/sim "${@:2}"; }
+# in_simulation SUBCOMMAND ARGUMENT..: cargo with the flags and the target directory of `cargo sim`. SIM_CONFIG names a
+# file with further settings for cargo.
+in_simulation() {
+    RUSTFLAGS="--cfg madsim" cargo "$1" --profile simdev --target-dir target/sim ${SIM_CONFIG:+--config "$SIM_CONFIG"} \
+        "${@:2}"
+}
+
+# sim ARGUMENT..: like `cargo sim`
+sim() { in_simulation run --package seedlog-sim -- "$@"; }
 
 # sweep COUNT [OPTION..]: sweeps COUNT seeds from the seed of the run on
 sweep() {
     echo "cargo sim sweep --seeds $SEED..$((SEED + $1))" "${@:2}"
-    cargo sim sweep --seeds "$SEED..$((SEED + $1))" "${@:2}"
+    sim sweep --seeds "$SEED..$((SEED + $1))" "${@:2}"
 }

@@ -10,11 +10,13 @@
 test_seconds_max=${TEST_SECONDS_MAX:-180}
 step_names=()
 job_names=()
-declare -A step_minutes_max step_commands job_steps
-# The rows of the closing table.
-results=()
+declare -A step_minutes_max step_commands job_steps job_prerequisite
+# Has a file for each step that has ended, with its row of the closing table: NAME.passed or NAME.failed.
+results_dir=
 # The process group and the directory of the running step, and the process groups of `in_background`.
 step_group='' step_dir='' background_groups=()
+# The shells of the jobs that run side by side.
+job_shells=()
 
 # step NAME MINUTES_MAX COMMAND..: declares a step. The command may be a function. The limit includes the builds that
 # the step needs when it runs alone.
@@ -26,8 +28,12 @@ step() {
     ((${#job_names[@]} == 0)) || job_steps[${job_names[-1]}]+=" $1"
 }
 
-# job NAME: the steps that follow form a group, which NAME selects
-job() { job_names+=("$1"); }
+# job NAME [after STEP]: the steps that follow form a group, which NAME selects. With `side_by_side` set, a whole run
+# starts all jobs at once, and one with `after` as soon as that step has passed.
+job() {
+    job_names+=("$1")
+    job_prerequisite[$1]=${3:-}
+}
 
 # in_background COMMAND..: prepares a later step with the lowest priority. That step repeats the command, and so reports
 # its errors.
@@ -108,10 +114,10 @@ clean_up_step() {
     step_group=
 }
 
-# run_step NAME: sets `failure` to the reason why the step failed, or to nothing. The function returns no error, because
-# bash would ignore `set -e` in the step if the caller tested the result.
+# run_step NAME: records the result in `results_dir`. The function returns no error, because bash would ignore `set -e`
+# in the step if the caller tested the result.
 run_step() {
-    local started=$SECONDS printer report=
+    local started=$SECONDS failure printer result=passed report=
     printf '\n=== %s (after %s s)\n' "$1" "$SECONDS"
     step_dir=$(mktemp -d)
     # Containers and apt run as other users.
@@ -140,48 +146,100 @@ run_step() {
     clean_up_step
     # A process that waits for a disk may outlive SIGKILL.
     has_ended "$printer" || kill "$printer" || true
-    [[ -z "$failure" ]] || printf '%s\n%s failed: %s\n' "$report" "$1" "$failure"
-    results+=("$(printf '%-16s %7d  %s%s' "$1" $((SECONDS - started)) "${failure:+FAILED: }" "${failure:-passed}")")
+    if [[ -n "$failure" ]]; then
+        result=failed
+        printf '%s\n%s failed: %s\n' "$report" "$1" "$failure"
+    fi
+    printf '%-16s %7d %7d  %s%s\n' "$1" "$started" $((SECONDS - started)) "${failure:+FAILED: }" "${failure:-passed}" \
+        > "$results_dir/$1.$result"
+}
+
+has_failed() { compgen -G "$results_dir/*.failed" > /dev/null; }
+must_stop() { [[ -z "${keep_going:-}" ]] && has_failed; }
+
+# run_job NAME: runs its steps in a subshell, and prints the output of each in one piece when it has ended
+run_job() {
+    local name output=$results_dir/$1.output prerequisite=${job_prerequisite[$1]}
+    set +m
+    trap clean_up_step EXIT
+    trap 'exit 143' TERM
+    until [[ -z "$prerequisite" || -e "$results_dir/$prerequisite.passed" ]] || has_failed; do sleep 0.2; done
+    for name in ${job_steps[$1]}; do
+        ! must_stop || break
+        run_step "$name" > "$output" 2>&1
+        flock "$results_dir" cat "$output"
+    done
+}
+
+# After a failure, the other jobs finish their running steps.
+run_jobs_side_by_side() {
+    local name
+    # Without job control, the steps would ignore SIGINT, which tests send to their processes.
+    set -m
+    for name in "${job_names[@]}"; do
+        run_job "$name" < /dev/null &
+        job_shells+=("$!")
+    done
+    set +m
+    wait "${job_shells[@]}" || true
+    job_shells=()
 }
 
 end_run() {
     local group
     [[ -z "$step_group" ]] || show_processes_and_logs || true
     clean_up_step
+    if ((${#job_shells[@]})); then
+        kill "${job_shells[@]}" 2> /dev/null || true
+        wait "${job_shells[@]}" || true
+    fi
     for group in "${background_groups[@]}"; do kill -- "-$group" 2> /dev/null || true; done
+    [[ -z "$results_dir" ]] || rm -rf "$results_dir"
 }
 trap end_run EXIT
 # Bash goes on after Ctrl-C if its current command has not got the signal.
 trap 'exit 130' INT
 
+# print_results NAME..: prints the table, and fails unless all these steps have passed
+print_results() {
+    local name passed=0 failed=()
+    printf '\n%-16s %7s %7s\n' step start seconds
+    for name in "$@"; do
+        if cat "$results_dir/$name.passed" 2> /dev/null; then
+            passed=$((passed + 1))
+        elif cat "$results_dir/$name.failed" 2> /dev/null; then
+            failed+=("$name")
+        fi
+    done
+    printf '%-16s %15d  %s of %s steps passed, SEED=%s\n' total "$SECONDS" "$passed" $# "$SEED"
+    ((${#failed[@]} == 0)) || printf '\nTo repeat the failure: SEED=%s %s %s\n' "$SEED" "${script:?}" "${failed[*]}"
+    ((passed == $#))
+}
+
 # run_steps [NAME..]: runs these steps or jobs, or all, and prints a table. The first failure ends the run, unless
 # `keep_going` is set.
 run_steps() {
-    local name failure failed=() selected=() of_job
+    local name selected=() of_job
     for name in "$@"; do
         [[ -n "$name" && -n "${step_commands[$name]:-}${job_steps[$name]:-}" ]] ||
             usage_error "there is no step ${name@Q}; choose from:" "${job_names[@]}" "${step_names[@]}"
         read -r -a of_job <<< "${job_steps[$name]:-$name}"
         selected+=("${of_job[@]}")
     done
-    set -- "${selected[@]}"
+    (($#)) || selected=("${step_names[@]}")
     [[ "$test_seconds_max" =~ ^[1-9][0-9]*$ && "$test_seconds_max" -ge 60 ]] ||
         usage_error "TEST_SECONDS_MAX is ${test_seconds_max@Q}; it must be a number of at least 60"
-    (($#)) || set -- "${step_names[@]}"
     # With one thread, Rust's harness does not report slow tests.
-    ((${RUST_TEST_THREADS:-$(nproc)} > 1)) || export RUST_TEST_THREADS=2
+    [[ "${RUST_TEST_THREADS:-}" != 1 ]] || export RUST_TEST_THREADS=2
     echo "SEED=$SEED (the first seed of sweeps; also PROPTEST_RNG_SEED and MADSIM_TEST_SEED)"
-    for name in "$@"; do
-        run_step "$name"
-        [[ -n "$failure" ]] || continue
-        failed+=("$name")
-        [[ -n "${keep_going:-}" ]] || break
-    done
-    printf '\n%-16s %7s\n' step seconds
-    printf '%s\n' "${results[@]}"
-    printf '%-16s %7d  %s of %s steps passed, SEED=%s\n' total "$SECONDS" $((${#results[@]} - ${#failed[@]})) $# "$SEED"
-    if ((${#failed[@]})); then
-        printf '\nTo repeat the failure: SEED=%s %s %s\n' "$SEED" "${script:?}" "${failed[*]}"
-        return 1
+    results_dir=$(mktemp -d)
+    if (($# == 0)) && [[ -n "${side_by_side:-}" ]]; then
+        run_jobs_side_by_side
+    else
+        for name in "${selected[@]}"; do
+            ! must_stop || break
+            run_step "$name"
+        done
     fi
+    print_results "${selected[@]}"
 }
