@@ -154,20 +154,28 @@ run_step() {
         > "$results_dir/$1.$result"
 }
 
+abandon_step() {
+    [[ -z "$step_group" ]] || show_processes_and_logs || true
+    clean_up_step
+}
+
 has_failed() { compgen -G "$results_dir/*.failed" > /dev/null; }
 must_stop() { [[ -z "${keep_going:-}" ]] && has_failed; }
 
 # run_job NAME: runs its steps in a subshell, and prints the output of each in one piece when it has ended
 run_job() {
-    local name output=$results_dir/$1.output prerequisite=${job_prerequisite[$1]}
+    local name prerequisite=${job_prerequisite[$1]}
+    # Not local, because the trap needs it.
+    job_output=$results_dir/$1.output
     set +m
-    trap clean_up_step EXIT
+    trap '(($? == 0)) || touch "$job_output.failed"; abandon_step >> "$job_output"' EXIT
     trap 'exit 143' TERM
     until [[ -z "$prerequisite" || -e "$results_dir/$prerequisite.passed" ]] || has_failed; do sleep 0.2; done
     for name in ${job_steps[$1]}; do
         ! must_stop || break
-        run_step "$name" > "$output" 2>&1
-        flock "$results_dir" cat "$output"
+        run_step "$name" >> "$job_output" 2>&1
+        flock "$results_dir" cat "$job_output"
+        : > "$job_output"
     done
 }
 
@@ -181,17 +189,22 @@ run_jobs_side_by_side() {
         job_shells+=("$!")
     done
     set +m
+    wait_for_jobs
+}
+
+# Also prints the output of the steps whose jobs were stopped.
+wait_for_jobs() {
     wait "${job_shells[@]}" || true
     job_shells=()
+    cat "$results_dir"/*.output
 }
 
 end_run() {
     local group
-    [[ -z "$step_group" ]] || show_processes_and_logs || true
-    clean_up_step
+    abandon_step
     if ((${#job_shells[@]})); then
         kill "${job_shells[@]}" 2> /dev/null || true
-        wait "${job_shells[@]}" || true
+        wait_for_jobs || true
     fi
     for group in "${background_groups[@]}"; do kill -- "-$group" 2> /dev/null || true; done
     [[ -z "$results_dir" ]] || rm -rf "$results_dir"
