@@ -1,4 +1,4 @@
-//! Finds the commit that `seedlog --version` shows.
+//! Finds the commit that `seedlog --version` shows, and lets the unoptimised program start faster.
 
 use std::process::Command;
 
@@ -16,6 +16,12 @@ fn main() {
         false if is_optimised => of_checkout(),
         false => None,
     };
+    // The tests start this program thousands of times, and a position-independent one has 300,000 relocations.
+    let is_linux = std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "linux");
+    let is_static = std::env::var("CARGO_CFG_TARGET_FEATURE").is_ok_and(|features| features.contains("crt-static"));
+    if !is_optimised && is_linux && !is_static {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     let version = std::env::var("CARGO_PKG_VERSION").expect("cargo sets it");
     match commit {
         Some(commit) => println!("cargo::rustc-env=SEEDLOG_VERSION={version} ({})", &commit[..12]),
