@@ -37,7 +37,6 @@ def check_passes(example, ranges, *options):
             assert report["result"] == "passed", f"{report}\n{log}"
 
 
-@pytest.mark.nightly
 def test_the_sweep_that_the_readme_shows():
     report, log = sweep("producer", "faulty", "0..20")
     assert "FAILED: found " in log
