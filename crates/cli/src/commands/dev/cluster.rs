@@ -157,8 +157,9 @@ impl DevCluster<'_> {
             return Ok(());
         }
 
-        self.children[leader].signal(libc::SIGKILL);
+        // The report comes first, because the kill can end the connection that waits to record it.
         fault.report(format!("killed {name}, which restarts in {KILLED_FOR:?}"));
+        self.children[leader].signal(libc::SIGKILL);
         let late = |_| Failure::new(format!("{name} is not ready {READY_TIMEOUT:?} after it was killed"));
         clock::timeout(READY_TIMEOUT, self.restart(leader)).await.map_err(late)?
     }

@@ -53,9 +53,10 @@ pub async fn forward(
         pending().await
     };
     let responses = forward_responses(from_node, to_client, pending_responses, addresses, route);
+    // Requests come first, so that a fault which has killed this node is recorded before the connection ends.
     let ended = select! {
-        ended = responses => ended,
         never = requests => never,
+        ended = responses => ended,
     };
 
     client.shutdown().await?;
