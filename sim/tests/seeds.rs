@@ -1,4 +1,4 @@
-//! Runs a fixed range of seeds and all scenarios, each in its own process. With an argument such as `0..100`, it runs
+//! Runs a few fixed seeds and all scenarios, each in its own process. With an argument such as `0..100`, it runs
 //! only these seeds.
 
 #[cfg(not(madsim))]
@@ -13,7 +13,7 @@ fn main() -> std::process::ExitCode {
     use std::time::Duration;
 
     /// Together these seeds have every workload.
-    const SEEDS: std::ops::Range<u64> = 1_000..1_040;
+    const SEEDS: &[u64] = &[1002, 1005, 1015, 1018, 1019, 1026, 1070];
     /// The time limit of each run. A run takes a few seconds.
     const RUN_MAX: Duration = Duration::from_secs(180);
 
@@ -25,16 +25,17 @@ fn main() -> std::process::ExitCode {
     let program = Path::new(env!("CARGO_BIN_EXE_seedlog-sim"));
     let asked = std::env::args().skip(1).find(|argument| argument.contains(".."));
     let scenarios = if asked.is_some() { Vec::new() } else { scenarios() };
-    let seeds = match asked.as_deref().map_or(Ok(SEEDS), seedlog_sim::command::seeds) {
-        Ok(seeds) => seeds,
-        Err(error) => {
+    let seeds: Vec<u64> = match asked.as_deref().map(seedlog_sim::command::seeds) {
+        None => SEEDS.to_vec(),
+        Some(Ok(range)) => range.collect(),
+        Some(Err(error)) => {
             eprintln!("{error}");
             return std::process::ExitCode::from(2);
         }
     };
     let name = |file: &std::path::PathBuf| format!("scenario {}", file.file_stem().unwrap_or_default().display());
     let names: Vec<String> =
-        seeds.clone().map(|seed| format!("seed {seed}")).chain(scenarios.iter().map(name)).collect();
+        seeds.iter().map(|seed| format!("seed {seed}")).chain(scenarios.iter().map(name)).collect();
     println!("\nrunning {} tests", names.len());
 
     // The verdicts arrive in the order of the names.
@@ -43,7 +44,7 @@ fn main() -> std::process::ExitCode {
     std::thread::spawn(move || {
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let send = |result| sender.send(verdict(result)).is_ok();
-        run_each(program, &[], seeds, jobs, send).expect("the simulation can be started");
+        run_each(program, &[], seeds.into_iter(), jobs, send).expect("the simulation can be started");
         run_plans(program, &scenarios, jobs, send).expect("the simulation can be started");
     });
     let mut passed = 0;

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from fixtures import need, run
 from fixtures.java import class_path, java_command
 
@@ -24,6 +26,7 @@ def test_the_settings_for_librdkafka(cluster):
     assert cluster.seedlog("consume", "-t", "kcat") == b"hello\n"
 
 
+@pytest.mark.nightly
 def test_the_settings_for_java(cluster):
     file = pasted_settings(cluster, "java", "# Java")
     # Unlike the console producer, this tool also takes the addresses from the file.

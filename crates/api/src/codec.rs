@@ -118,7 +118,7 @@ mod tests {
     fn the_largest_usual_batches_are_far_from_the_limit() {
         let record = Record { value: vec![7; 60].into(), key: Some("key".into()), ..Record::default() };
         assert!(counted(vec![record; 4_096]) < FIELDS_BYTES_MAX / 2);
-        assert!(counted(vec![Record::default(); 4 << 20]) > FIELDS_BYTES_MAX);
+        assert!(counted(vec![Record::default(); ELEMENTS_MAX + 1]) > FIELDS_BYTES_MAX);
     }
 
     #[test]

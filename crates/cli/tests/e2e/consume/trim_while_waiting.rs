@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "computes for several seconds: ci/nightly runs it"]
 async fn a_waiting_stream_gets_its_record_or_an_error_with_each_kind_of_start() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Preloaded::start(dir.path(), "", &[]);

@@ -100,6 +100,7 @@ fn a_full_follower_is_not_ready_and_a_trim_works_when_all_followers_are_full() {
 }
 
 #[test]
+#[ignore = "keeps three nodes busy: ci/nightly runs it"]
 fn a_full_follower_frees_its_log_when_the_busy_topic_is_trimmed_although_an_old_one_stays() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Preloaded::start(dir.path(), NEARLY_FULL, &["--segment-bytes-max=1MiB"]);

@@ -166,6 +166,7 @@ async fn only_a_few_changes_of_a_wide_topic_are_under_way_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "computes for several seconds: ci/nightly runs it"]
 async fn readers_that_do_not_read_are_closed() {
     let small = Small::start();
     assert_eq!(write_at_once(&small.node.rpc, 8).await, 8);

@@ -59,6 +59,7 @@ fn the_demo_has_history_and_live_events_and_continues_after_a_restart() {
 }
 
 #[test]
+#[ignore = "keeps three nodes busy: ci/nightly runs it"]
 fn the_demo_of_a_cluster_with_tls_survives_the_loss_of_the_leader() {
     let mut cluster = Cluster::start(&["--demo", "--tls"]);
     let certs = Certs { dir: Path::new(cluster.ready["data_dir"].as_str().unwrap()).join("certs") };
