@@ -45,6 +45,9 @@ in_simulation() {
 # sim ARGUMENT..: like `cargo sim`
 sim() { in_simulation run --package seedlog-sim -- "$@"; }
 
+# scenarios [OPTION..]: runs the plans of sim/scenarios, and a few fixed seeds that have every workload
+scenarios() { in_simulation test --package seedlog-sim --test seeds "$@"; }
+
 # sweep COUNT [OPTION..]: sweeps COUNT seeds from the seed of the run on
 sweep() {
     echo "cargo sim sweep --seeds $SEED..$((SEED + $1))" "${@:2}"

@@ -1,5 +1,5 @@
 //! Runs a few fixed seeds and all scenarios, each in its own process. With an argument such as `0..100`, it runs
-//! only these seeds.
+//! only these seeds, and with `--no-scenarios` only the fixed ones.
 
 #[cfg(not(madsim))]
 fn main() {
@@ -24,7 +24,8 @@ fn main() -> std::process::ExitCode {
     }
     let program = Path::new(env!("CARGO_BIN_EXE_seedlog-sim"));
     let asked = std::env::args().skip(1).find(|argument| argument.contains(".."));
-    let scenarios = if asked.is_some() { Vec::new() } else { scenarios() };
+    let is_only_seeds = asked.is_some() || std::env::args().any(|argument| argument == "--no-scenarios");
+    let scenarios = if is_only_seeds { Vec::new() } else { scenarios() };
     let seeds: Vec<u64> = match asked.as_deref().map(seedlog_sim::command::seeds) {
         None => SEEDS.to_vec(),
         Some(Ok(range)) => range.collect(),

@@ -16,7 +16,10 @@ def tools():
     need("kcat")
 
 
-@pytest.fixture(params=[confluent, kafka_python, aio], ids=["confluent-kafka", "kafka-python", "aiokafka"])
+@pytest.fixture(
+    params=[confluent, kafka_python, pytest.param(aio, marks=pytest.mark.nightly)],
+    ids=["confluent-kafka", "kafka-python", "aiokafka"],
+)
 def client(request):
     """Runs the test with each library."""
     return request.param

@@ -67,6 +67,7 @@ def test_a_new_topic_of_the_same_name_is_spared(ui, node, topic, action):
     assert record_count(node, topic) == 1
 
 
+@pytest.mark.nightly
 def test_a_reset_commits_what_its_preview_shows(ui, node, topic):
     write_events(node, topic, 30)
     commit(node, "audit", topic, [5, 5, 5])

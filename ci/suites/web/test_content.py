@@ -3,6 +3,7 @@
 import contextlib
 import uuid
 
+import pytest
 from confluent_kafka import Consumer
 from playwright.sync_api import expect
 
@@ -52,6 +53,7 @@ def test_formatting_changes_only_the_white_space_of_json(ui, node, topic):
     ]
 
 
+@pytest.mark.nightly
 def test_unusual_records(ui, node, topic):
     large = "[" + "1," * 500_000 + "2]"
     for record in [

@@ -26,6 +26,7 @@ def join(cluster, group: str, topic: str, **settings) -> Consumer:
     return consumer
 
 
+@pytest.mark.nightly
 def test_a_node_that_died_before_a_restart_is_unreachable_and_the_last_survivor_has_no_leader(connect):
     with SeedlogCluster(3) as cluster:
         leader = cluster.wait_until_ready()
@@ -134,6 +135,7 @@ def log_in(connect, cluster, user: str):
     return connect(f"https://{cluster.nodes[0].address}", http_credentials=credentials, ignore_https_errors=True)
 
 
+@pytest.mark.nightly
 def test_a_page_recovers_when_its_user_gets_a_permission(connect, secured):
     ui = log_in(connect, secured, "newcomer")
     ui.open("topics")
