@@ -164,20 +164,22 @@ async fn of_many_concurrent_calls_each_gets_its_own_answer() {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "if the node hangs, so does every thread of its runtime")]
 fn refused_changes_of_the_membership_do_not_hang_the_node() {
-    let (done, ended) = std::sync::mpsc::channel();
+    use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+    let (progress, refusals) = channel();
     // If the node hangs, this thread stays behind and the test fails.
-    std::thread::spawn(move || {
+    let thread = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(4).enable_all().build().unwrap();
         runtime.block_on(async {
             let dir = tempfile::tempdir().unwrap();
             let node = start(dir.path(), NodeConfig { log: Default::default(), ..config() }).await;
-            let change = async |node: Node| {
+            let change = async |node: Node, progress: Sender<()>| {
                 for _ in 0..5_000 {
                     let refused = node.membership().remove_member(NodeId(9)).await;
                     assert!(matches!(refused, Err(ChangeError::NoMember { node_id: NodeId(9) })), "{refused:?}");
+                    progress.send(()).unwrap();
                 }
             };
-            let changes = [(); 3].map(|()| seedlog_runtime::spawn(change(node.clone())));
+            let changes = [(); 3].map(|()| seedlog_runtime::spawn(change(node.clone(), progress.clone())));
             while changes.iter().any(|change| !change.is_finished()) {
                 Partition::of_default_topic(&node).produce(vec![record(0)]).await.unwrap();
             }
@@ -186,9 +188,11 @@ fn refused_changes_of_the_membership_do_not_hang_the_node() {
             }
             node.shutdown().await;
         });
-        done.send(()).unwrap();
     });
-    ended.recv_timeout(Duration::from_secs(60)).expect("the node hangs, or a change had another answer");
+    // The limit is for each refusal, because all of them take minutes on a busy machine.
+    let end = std::iter::repeat_with(|| refusals.recv_timeout(Duration::from_secs(60))).find_map(Result::err);
+    assert_eq!(end, Some(RecvTimeoutError::Disconnected), "the node hangs");
+    thread.join().unwrap();
 }
 
 #[tokio::test]
