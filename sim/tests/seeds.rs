@@ -14,8 +14,8 @@ fn main() -> std::process::ExitCode {
 
     /// Together these seeds have every workload.
     const SEEDS: &[u64] = &[1002, 1005, 1015, 1018, 1019, 1026, 1070];
-    /// The time limit of each run. A run takes a few seconds.
-    const RUN_MAX: Duration = Duration::from_secs(180);
+    /// Ends a run that hangs. A run takes a few seconds, but minutes without optimisation on a busy machine.
+    const RUN_MAX: Duration = Duration::from_secs(720);
 
     if std::env::args().any(|argument| argument == "--list") {
         // The response for tools that list tests: all seeds are one test.
