@@ -23,8 +23,8 @@ use std::time::Duration;
 const VOTERS_MIN: usize = 3;
 /// The pause before a failed change is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// A change is logged once it has failed this many times in a row. A joining node may still be starting.
-const FAILURES_BEFORE_WARNING: u32 = 5;
+/// A change is logged once it has kept failing for this long. A joining node may still be starting.
+const WARNING_DELAY: Duration = Duration::from_secs(3);
 /// The longest time between two decisions, for changes that cause no event.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The shortest time between two decisions while a learner catches up, since its progress changes with each record.
@@ -41,6 +41,8 @@ struct ChangeFailure {
     message: String,
     /// How many consecutive attempts failed with this message.
     count: u32,
+    /// When the failure is to be logged. `None` once it was.
+    warn_at: Option<Instant>,
 }
 
 /// A member that gossip does not report as alive.
@@ -229,10 +231,10 @@ async fn apply_change(node: &Node, change: AutopilotAction, failures: &mut Faile
             let message = format!("could not {change}: {error}");
             let failure = failures.entry(change.to_string()).or_default();
             if message != failure.message {
-                *failure = ChangeFailure { message, count: 0 };
+                *failure = ChangeFailure { message, count: 0, warn_at: Some(clock::now() + WARNING_DELAY) };
             }
             failure.count += 1;
-            if failure.count == FAILURES_BEFORE_WARNING {
+            if failure.warn_at.take_if(|at| *at <= clock::now()).is_some() {
                 tracing::warn!("{}; trying again", failure.message);
             }
         }
@@ -470,7 +472,7 @@ mod tests {
             let (status, gossip) = world(&[(1, true), (2, is_voter)], &alive, now);
             let failures = (3..)
                 .zip(counts)
-                .map(|(id, count)| (add(id).to_string(), ChangeFailure { message: String::new(), count }))
+                .map(|(id, count)| (add(id).to_string(), ChangeFailure { count, ..ChangeFailure::default() }))
                 .collect();
             super::decide(&status, &gossip, &|_| None, &failures, now, HOUR).unwrap()
         };
