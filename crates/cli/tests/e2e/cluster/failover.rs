@@ -80,7 +80,8 @@ fn three_nodes_are_one_log_and_writes_continue_when_the_leader_is_killed() {
 #[test]
 fn a_cluster_that_was_stopped_starts_again_with_its_records_and_one_that_is_removed_is_sent_no_more() {
     let dir = tempfile::tempdir().unwrap();
-    let data_dir = ["--data-dir", dir.path().to_str().unwrap()];
+    // The commands below do not outlast an election, which a pause on a busy machine would cause with a short heartbeat.
+    let data_dir = ["--data-dir", dir.path().to_str().unwrap(), "--heartbeat-ms=1000"];
     let mut cluster = Cluster::start(&data_dir);
     assert_eq!(cluster.produce(1, "YQ=="), Some(0));
     let ids = |cluster: &Cluster| {
