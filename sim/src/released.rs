@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn unknown_fields_are_left_out_at_every_depth_and_all_others_stay() {
         let consumed = older().get_message_by_name("log.v1.ConsumeResponse").unwrap();
-        let header = |value: &'static [u8]| Header { name: "k".into(), value: value.into() };
+        let header = |value: &'static [u8]| Header::new("k", value);
         let record =
             |headers, partition| Record { value: "v".into(), offset: 300, headers, partition, ..Record::default() };
         let said = |headers: Vec<Header>, partition| ConsumeResponse {

@@ -57,6 +57,8 @@ pub struct Node {
     pub founding_level: FeatureLevel,
     pub acl: Option<Acl>,
     pub tier: Option<TierSettings>,
+    /// Changes the settings at each start.
+    pub configure: fn(&mut seedlog_agent::Config),
     plan: Arc<Plan>,
     world: World,
 }
@@ -77,6 +79,7 @@ impl Node {
                 founding_level: FeatureLevel::V0_4,
                 acl: None,
                 tier: None,
+                configure: |_| {},
                 plan: plan.clone(),
                 world: world.clone(),
             }
@@ -126,14 +129,15 @@ impl Node {
     }
 
     async fn run_agent(self) {
-        let Node { number, disk, founding_level, acl, tier, plan, world, .. } = self;
-        let config = seedlog_agent::Config {
+        let Node { number, disk, founding_level, acl, tier, configure, plan, world, .. } = self;
+        let mut config = seedlog_agent::Config {
             level: FeatureLevel::V0_4,
             founding_level_max: founding_level,
             acl,
             tier,
             ..config(&plan, number)
         };
+        configure(&mut config);
         let agent = match Agent::start(config, Arc::new(disk)).await {
             Ok(agent) => Arc::new(agent),
             Err(error) => return world.fail("recovery", format!("node {number} did not start: {error}")),

@@ -130,7 +130,7 @@ fn downgrade(descriptor: &MessageDescriptor, message: AnyMessage) -> Result<(Any
             SurveyServersRequest SurveyServersResponse EraseDeletedRequest EraseDeletedResponse GetErasureRequest
             GetErasureResponse SetErasureDelayRequest SetErasureDelayResponse VerifyTierRequest VerifyTierResponse
             ClaimTierRequest ClaimTierResponse DiagnoseRequest DiagnoseResponse SetLogLevelsRequest
-            SetLogLevelsResponse;
+            SetLogLevelsResponse CompactDeletedRequest CompactDeletedResponse;
         raft: AppendRequest AppendResponse VoteRequest VoteResponse PreVoteRequest PreVoteResponse
             InstallSnapshotRequest InstallSnapshotResponse TransferLeaderRequest TransferLeaderResponse
             ReadIndexRequest ReadIndexResponse ForwardRequest ForwardResponse ChangeRequest ChangeResponse

@@ -41,7 +41,7 @@ def test_a_default_retention_deletes_only_after_a_confirmation_and_only_where_it
     assert [record_count(cluster, topic) for topic in (exempt, "mirrored")] == [1, 1]
     assert admin.settings(admin.create_topic({}))["retention.ms"] == "1000"
 
-    for arguments in [(exempt, "--max-age=default"), ("mirrored", "--writable")]:
+    for arguments in [(exempt, "--max-age=default"), ("mirrored", "--writable", "--max-age=default")]:
         assert b"older than 1s" in cluster.try_seedlog("topic", "set", *arguments).stderr
 
 

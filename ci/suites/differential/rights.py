@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from fixtures.raw.acls import Operation, Pattern, Resource, Right, on_cluster
+from fixtures.raw.acls import Operation, Pattern, Permission, Resource, Right, on_cluster
 from fixtures.raw.protocol import succeeded
 
 from .run import Run
@@ -22,6 +22,12 @@ def substitutes(right: Right) -> Iterator[tuple[str, list[Right]]]:
     for operation in OPERATIONS:
         yield operation.name, [replace(right, operation=operation)]
 
+    denial = replace(right, permission=Permission.DENY)
+    yield "denied", [right, denial]
+    yield "all denied", [right, replace(denial, operation=Operation.ALL)]
+    yield "DESCRIBE denied", [right, replace(denial, operation=Operation.DESCRIBE)]
+    yield "all but READ", [replace(right, operation=Operation.ALL), replace(denial, operation=Operation.READ)]
+
     other_types = [resource for resource in NAMED_RESOURCES if resource != right.resource]
     yield "other types", [Right(Operation.ALL, other, name) for other in other_types for name in ("*", right.name)]
 
@@ -30,6 +36,7 @@ def substitutes(right: Right) -> Iterator[tuple[str, list[Right]]]:
         yield "prefix", [replace(right, name=right.name[:-1], pattern=Pattern.PREFIXED)]
         yield "whole name as a prefix", [replace(right, pattern=Pattern.PREFIXED)]
         yield "similar names", near_misses(right)
+        yield "prefix denied", [right, replace(denial, name=right.name[:-1], pattern=Pattern.PREFIXED)]
 
 
 def near_misses(right: Right) -> list[Right]:

@@ -37,15 +37,15 @@ def test_the_check_prints_the_settings_that_match_the_brokers(kafka, tmp_path):
 
     settings, [command] = json.loads(report)["node_settings"], json.loads(report)["setting_commands"]
     assert settings == [
-        'group-retention = "60d"',
-        'transaction-timeout-max = "15m"',
-        "auto-create-topics = false",
-        "kafka-partitions = 6",
+        "group-retention: 60d",
+        "transaction-timeout-max: 15m",
+        "auto-create-topics: false",
+        "kafka-partitions: 6",
     ]
     assert command.startswith("seedlog topic defaults --max-age 3d")
     assert all(line in text for line in [*settings, command])
 
-    file = tmp_path / "seedlog.toml"
+    file = tmp_path / "seedlog.yaml"
     file.write_text("\n".join(settings))
     with SeedlogCluster(1, [f"--config-file={file}"]) as seedlog:
         mirror = Mirror(kafka.brokers, seedlog)

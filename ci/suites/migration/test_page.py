@@ -146,11 +146,12 @@ def test_the_page_moves_a_shop_in_stages_and_back(kafka, seedlog):
     report = terminal.run(code_of(check))
     check.check_output(report)
     assert "unknown" not in report
-    assert re.search(r'withheld .* prefix "hr\."', report)
+    assert "withheld" not in report
+    assert report.index("seedlog acl deny billing") < report.index("seedlog acl allow")
     for user in "shop", "billing":
         assert f"seedlog user add {user}\n" in report
         terminal.run(f"seedlog user add {user} --output json | jq -r .password > {user}.password")
-    terminal.run("\n".join(re.findall("seedlog acl allow (?:shop|billing) .*", report)))
+    terminal.run("\n".join(re.findall("seedlog acl (?:deny|allow) (?:shop|billing) .*", report)))
 
     def log_in(user: str) -> ReferenceClient:
         return ReferenceClient(seedlog, terminal.login(user))

@@ -58,8 +58,33 @@ def test_an_issuer_with_a_private_ca_needs_the_ca_file(cluster, user, tmp_path):
         assert outcomes(cluster, issuer.token(user), user) == everywhere(WRITTEN)
 
 
+def test_the_node_sends_a_token_to_an_issuer_that_requires_one(cluster, user, tmp_path):
+    file = tmp_path / "node-token"
+    file.write_text("outdated\n")
+    with Issuer() as issuer:
+        issuer.required_token = "current"
+        restart_with(cluster, [*issuer.seedlog_flags(), f"--oidc-keys-token-file={file}"])
+        assert "403, expected 200; see oidc-keys-token-file" in issuer_finding(cluster)
+
+        file.write_text("current\n")
+        assert not issuer_finding(cluster)
+        restart_with(cluster, [*issuer.seedlog_flags(), f"--oidc-keys-token-file={file}"])
+        assert outcomes(cluster, issuer.token(user), user) == everywhere(WRITTEN)
+
+
+def test_user_add_asks_before_it_takes_over_a_name_with_acls(cluster, issuer, user):
+    restart_with(cluster, issuer.seedlog_flags())
+    for flags in [], ["--replace"]:
+        assert b"use --yes" in cluster.try_seedlog("user", "add", user, *flags).stderr
+    assert outcomes(cluster, issuer.token(user), user) == everywhere(WRITTEN)
+
+    cluster.seedlog("user", "add", f"{user}-without-acls")
+    cluster.seedlog("user", "add", user, "--yes")
+    cluster.seedlog("user", "add", user, "--replace")
+
+
 def test_other_claims_and_a_name_that_is_shared_with_a_password(cluster, issuer, user):
-    cluster.seedlog("user", "add", user)
+    cluster.seedlog("user", "add", user, "--yes")
     flags = ["--oidc-audience-claim=client_id", "--oidc-user-claim=name", "--oidc-share-user-names"]
     restart_with(cluster, [*issuer.seedlog_flags(), *flags])
 

@@ -5,7 +5,7 @@
 
 use crate::config::Config;
 use crate::names::{clusters, live_nodes, namesakes};
-use seedlog_gossip::Members;
+use seedlog_gossip::{KnownNode, Members};
 use seedlog_runtime::clock::Instant;
 use seedlog_runtime::ids::{ClusterId, NodeId};
 use seedlog_state::FeatureLevel;
@@ -26,8 +26,22 @@ pub enum FormationDecision {
 
 /// The end of the listening period. A node that gossips only on loopback has none.
 pub fn listens_until(config: &Config, gossip: &Members) -> Instant {
-    let is_reachable = config.gossip_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback());
-    if is_reachable { gossip.started + LISTEN_PERIOD } else { gossip.started }
+    if is_reachable(config) { gossip.started + LISTEN_PERIOD } else { gossip.started }
+}
+
+fn is_reachable(config: &Config) -> bool {
+    config.gossip_addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback())
+}
+
+/// Whether the node would found a cluster that other machines can reach without waiting for another founder.
+pub fn is_sole_founder(config: &Config) -> bool {
+    config.may_bootstrap() && config.bootstrap_expect.len() <= 1 && is_reachable(config)
+}
+
+/// Whether no join address leads to another node, so that none has to respond before this one founds a cluster.
+pub fn asks_only_itself(gossip: &Members) -> bool {
+    let is_me = |responder: &Option<NodeId>| *responder == Some(gossip.me.node_id);
+    gossip.join.values().all(|contact| contact.has_responded() && contact.responders.values().all(is_me))
 }
 
 /// Decides what a node without a cluster does next, given what gossip currently reports.
@@ -71,6 +85,11 @@ pub fn decide(config: &Config, gossip: &Members, now: Instant) -> FormationDecis
 /// Decides whether a node that is configured to bootstrap may do so now. All join addresses must have responded, no
 /// other node may be about to bootstrap, and the listening period must be over.
 fn decide_bootstrap(config: &Config, gossip: &Members, now: Instant) -> FormationDecision {
+    // A member that has died since has shown that a cluster exists.
+    if let Some(KnownNode { member, .. }) = gossip.others.values().find(|it| it.member.cluster_id != ClusterId::NONE) {
+        return FormationDecision::Wait(format!("the return of {} of cluster {}", member.name, member.cluster_id));
+    }
+
     let has_responded = |address: &str| gossip.join.get(address).is_some_and(|contact| contact.has_responded());
     let silent: Vec<&str> = config.join.iter().map(String::as_str).filter(|address| !has_responded(address)).collect();
     if !silent.is_empty() {
@@ -153,7 +172,7 @@ fn describe_response(gossip: &Members, found: Option<NodeId>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_gossip::{Contact, KnownNode, Member, State};
+    use seedlog_gossip::{Contact, Member, State};
     use seedlog_runtime::clock;
     use std::collections::BTreeMap;
 
@@ -275,6 +294,24 @@ mod tests {
             members.others.get_mut(&NodeId(2)).unwrap().member.cluster_id = ClusterId(7);
             assert_eq!(decide(&config, &members, members.started), FormationDecision::Join(ClusterId(7)));
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_has_heard_of_a_cluster_begins_none_after_its_members_have_died() {
+        let (mut config, mut members) = gossip(&[(2, 7)], &[]);
+        config.bootstrap = true;
+        members.others.get_mut(&NodeId(2)).unwrap().state = State::Dead { since: members.started };
+        assert!(waits(&config, &members, "the return of node-2"));
+    }
+
+    #[tokio::test]
+    async fn only_another_node_among_the_join_addresses_keeps_a_sole_founder_from_founding() {
+        let (_, mut members) = gossip(&[], &[]);
+        assert!(asks_only_itself(&members));
+        let found = BTreeMap::from([(members.me.gossip_addr, Some(NodeId(1)))]);
+        members.join.insert("me:8401".into(), Contact { responders: found, error: None });
+        assert!(asks_only_itself(&members));
+        assert!(!asks_only_itself(&gossip(&[(2, 7)], &[]).1) && !asks_only_itself(&gossip(&[], &[2]).1));
     }
 
     #[tokio::test]

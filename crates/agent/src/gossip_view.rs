@@ -1,6 +1,7 @@
 //! Converts gossip's member list and counters to the form in which the crate `server` reports them, so that `server`
 //! need not depend on `gossip`.
 
+use crate::formation::asks_only_itself;
 use seedlog_api::v1::{Gossip, Liveness, Server};
 use seedlog_gossip::{Counters, Member, Members, State};
 use seedlog_runtime::ids::ClusterId;
@@ -8,7 +9,8 @@ use seedlog_server::GossipView;
 use std::time::Duration;
 
 /// This node and all others that gossip knows, and what it has counted.
-pub fn gossip_view(members: &Members, counters: Counters) -> GossipView {
+/// `is_sole_founder` is the result of [`is_sole_founder`](crate::formation::is_sole_founder).
+pub fn gossip_view(members: &Members, counters: Counters, is_sole_founder: bool) -> GossipView {
     let Counters { foreign, replayed, garbage, suspects, suspicions, .. } = counters;
     let others = members.others.values().map(|known| to_api_server(&known.member, known.state));
     GossipView {
@@ -16,6 +18,7 @@ pub fn gossip_view(members: &Members, counters: Counters) -> GossipView {
         dropped: vec![("foreign", foreign), ("replayed", replayed), ("garbage", garbage)],
         suspects,
         suspicions,
+        would_found_alone: is_sole_founder && asks_only_itself(members),
     }
 }
 

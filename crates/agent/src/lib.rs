@@ -27,10 +27,11 @@ pub use config::{BadConfig, Config};
 pub use data_dir::check_data_dir;
 pub use error::StartError;
 pub use gossip_keys::{BadKeyFile, watch_gossip_keys};
-pub use new_cluster::NewCluster;
+pub use new_cluster::{FoundedCluster, NewCluster};
 pub use seedlog_broker::TierSettings;
 pub use seedlog_gossip::{Keys as GossipKeys, nonce_of};
 pub use seedlog_raft::state_limits;
+pub use seedlog_raft::voter_count;
 pub use seedlog_raft::{
     FoundClusterError, LiveRepairs, Node, StopReason, StoppedNode, SyncLatency, broker_id, check_small_files,
 };

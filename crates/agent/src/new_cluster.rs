@@ -19,6 +19,14 @@ use std::sync::Arc;
 pub struct NewCluster {
     disk: Arc<dyn Disk>,
     data_dir: DataDir,
+    voters: Option<u32>,
+}
+
+pub struct FoundedCluster {
+    /// Of the cluster and its first node.
+    pub identity: Identity,
+    /// The cluster accepts writes once a majority of this many nodes votes.
+    pub voters: u32,
 }
 
 impl NewCluster {
@@ -28,7 +36,12 @@ impl NewCluster {
     /// If `root` already has the data of a node, or cannot be written.
     pub fn begin(disk: &Arc<dyn Disk>, root: &Path) -> Result<NewCluster, OpenError> {
         let identity = Identity { cluster_id: new_cluster_id(), node_id: new_node_id() };
-        Ok(NewCluster { disk: disk.clone(), data_dir: DataDir::create_unfinished(disk, root, identity)? })
+        Ok(NewCluster { disk: disk.clone(), data_dir: DataDir::create_unfinished(disk, root, identity)?, voters: None })
+    }
+
+    /// Sets [`FoundedCluster::voters`]. The default is the number of the old cluster.
+    pub fn with_voters(self, voters: Option<u32>) -> NewCluster {
+        NewCluster { voters, ..self }
     }
 
     /// The directory for the log, which is empty at first. The log that the caller puts there may come from any node,
@@ -64,10 +77,10 @@ impl NewCluster {
     ///
     /// # Errors
     /// If the log is damaged, or if a file cannot be read or written. The directory stays incomplete.
-    pub fn finish(mut self, node_name: &str, rpc_addr: &str) -> Result<Identity, FoundClusterError> {
+    pub fn finish(mut self, node_name: &str, rpc_addr: &str) -> Result<FoundedCluster, FoundClusterError> {
         let identity = self.data_dir.identity();
-        found_cluster(&self.disk, &self.log_dir(), identity, node_name, rpc_addr)?;
+        let voters = found_cluster(&self.disk, &self.log_dir(), identity, node_name, rpc_addr, self.voters)?;
         self.data_dir.finish()?;
-        Ok(identity)
+        Ok(FoundedCluster { identity, voters })
     }
 }

@@ -380,7 +380,8 @@ fn serving_node(config: &Config, running: &RunningNode, advertised: &str, stoppi
         Some(gossip) => {
             let members = gossip.members();
             let read_counters = gossip.counters_reader();
-            Box::new(move || gossip_view(&members.borrow(), read_counters()))
+            let is_sole_founder = formation::is_sole_founder(config);
+            Box::new(move || gossip_view(&members.borrow(), read_counters(), is_sole_founder))
         }
         None => Box::new(GossipView::default),
     };

@@ -14,18 +14,22 @@ pub const DECOMPRESSED_BYTES_MAX: usize = 6 << 20;
 /// Encodes records without their offsets, terms and append times. A record without a timestamp gets `now_ms`.
 ///
 /// # Errors
-/// If a tombstone has a value.
+/// If a tombstone or a null header has a value.
 pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Batch, ApiError> {
     let mut builder = Builder::with_capacity(records.iter().map(|record| 16 + record_bytes(record)).sum());
     for (index, record) in records.iter().enumerate() {
         if record.tombstone && !record.value.is_empty() {
             return Err(ApiError::Malformed { what: format!("record {index} is a tombstone, but has a value") });
         }
+        if record.headers.iter().any(|header| header.is_null && !header.value.is_empty()) {
+            return Err(ApiError::Malformed { what: format!("a header of record {index} is null, but has a value") });
+        }
 
         let time = record.timestamp_ms.unwrap_or(now_ms as i64);
         let key = record.key.as_deref();
         let value = (!record.tombstone).then_some(&record.value[..]);
-        let headers = record.headers.iter().map(|header| (&*header.name, Some(&header.value[..])));
+        let headers =
+            record.headers.iter().map(|header| (&*header.name, (!header.is_null).then_some(&header.value[..])));
         if record.r#type == 0 {
             builder.push(time, key, value, headers);
             continue;
@@ -34,6 +38,12 @@ pub fn encode(records: &[Record], now_ms: u64, codec: Compression) -> Result<Bat
         builder.push(time, key, value, headers.chain([(TYPE_HEADER, Some(kind.as_bytes()))]));
     }
     Ok(builder.finish(codec))
+}
+
+impl Header {
+    pub fn new(name: impl Into<String>, value: impl Into<Bytes>) -> Header {
+        Header { name: name.into(), value: value.into(), is_null: false }
+    }
 }
 
 /// Whether the header is the one that stores the field `type` of `log.v1.Record`.
@@ -91,7 +101,7 @@ impl StoredBatch {
         if self.shows_append_time { self.append_time_ms } else { produced_ms }
     }
 
-    /// Converts a record of this batch. `to_bytes` copies or shares its bytes. A null value of a header becomes empty.
+    /// Converts a record of this batch. `to_bytes` copies or shares its bytes.
     pub fn record(&self, record: seedlog_records::Record<'_>, to_bytes: impl Fn(&[u8]) -> Bytes) -> Record {
         let mut out = Record {
             offset: self.first_offset + u64::from(record.offset_delta),
@@ -108,6 +118,7 @@ impl StoredBatch {
         let header = |(name, value): seedlog_records::Header<'_>| Header {
             name: name.to_owned(),
             value: to_bytes(value.unwrap_or_default()),
+            is_null: value.is_none(),
         };
         out.headers.extend(record.headers.map(header));
 
@@ -153,7 +164,7 @@ mod tests {
 
     #[test]
     fn each_field_comes_back_and_the_log_adds_the_position() {
-        let headers = ["no number", "5"].map(|value| Header { name: TYPE_HEADER.into(), value: value.into() }).to_vec();
+        let headers = ["no number", "5"].map(|value| Header::new(TYPE_HEADER, value)).to_vec();
         let records = [
             Record::default(),
             Record { value: "v".into(), headers, r#type: 7, timestamp_ms: Some(-3), ..Record::default() },

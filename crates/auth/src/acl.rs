@@ -1,17 +1,17 @@
 //! [`Acl`]: decides whether a caller has a permission.
 //!
 //! Either of two sources can allow a call: the node's local *files* (a casbin model and policy), or the Kafka-style ACL
-//! *bindings* in the replicated state.
+//! *bindings* in the replicated state. A binding that denies overrides both.
 
 use crate::action::Action;
 use crate::decisions::CachedRules;
 use crate::identity::Identity;
-use crate::object::describe_object;
+use crate::object::{CLUSTER, describe_object};
 use crate::permission::Permission;
 use crate::policy::BadPolicy;
 use crate::rules::Rules;
 use crate::slips::PolicySlip;
-use seedlog_state::access::Access;
+use seedlog_state::access::{Access, Binding, Effect};
 use std::fmt::{self, Display};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
@@ -45,7 +45,10 @@ pub struct AclCounters {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
     AllowedByFiles,
+    /// The files allow the call. The cluster has bindings that deny, and none of them applies.
+    NotDenied,
     AllowedByBinding,
+    DeniedByBinding,
     /// Neither the files nor a binding allow the call.
     NoBinding,
     /// The files do not allow the call, and no binding could.
@@ -54,12 +57,12 @@ pub enum Decision {
 
 impl Decision {
     pub fn is_allowed(self) -> bool {
-        matches!(self, Decision::AllowedByFiles | Decision::AllowedByBinding)
+        matches!(self, Decision::AllowedByFiles | Decision::NotDenied | Decision::AllowedByBinding)
     }
 
     /// Whether other bindings could have led to another decision.
     pub fn depends_on_bindings(self) -> bool {
-        matches!(self, Decision::AllowedByBinding | Decision::NoBinding)
+        !matches!(self, Decision::AllowedByFiles | Decision::DeniedByFiles)
     }
 }
 
@@ -69,11 +72,16 @@ pub struct AccessDenial {
     who: Identity,
     permission: Permission,
     object: String,
+    /// Describes the binding that denies the call, if one does.
+    denial: Option<String>,
 }
 
 impl Display for AccessDenial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let AccessDenial { who, permission, object } = self;
+        let AccessDenial { who, permission, object, denial } = self;
+        if let Some(denial) = denial {
+            return write!(f, "an ACL denies {:?} this request: {denial}", who.subject());
+        }
         if *permission == Permission::BACKUP {
             return write!(
                 f,
@@ -152,25 +160,64 @@ impl Acl {
         self.cached_rules().allow(who.subject(), action, object)
     }
 
-    /// Checks the permission against the files and then, if they do not allow it, against the bindings in `access`.
+    /// Checks the permission against the files and the bindings in `access`.
     pub fn decide(&self, who: &Identity, permission: Permission, object: &str, access: &Access) -> Decision {
-        if permission.actions().iter().any(|action| self.allows(who, *action, object)) {
+        let is_in_files = permission.actions().iter().any(|action| self.allows(who, *action, object));
+        if is_in_files && (access.bindings(Effect::Deny).is_empty() || !self.may_be_denied(who, permission)) {
             return Decision::AllowedByFiles;
         }
-        if permission.is_only_for_files() || self.can_deny() {
-            return Decision::DeniedByFiles;
+        let is_denied = !permission.denials(who, object, access).is_empty();
+        if is_in_files && !is_denied {
+            return Decision::NotDenied;
         }
-        if permission.is_granted(who, object, access) { Decision::AllowedByBinding } else { Decision::NoBinding }
+
+        let uses_grants = !permission.is_only_for_files() && !self.can_deny();
+        if uses_grants && !permission.grants(who, object, access).is_empty() {
+            Decision::AllowedByBinding
+        } else if !is_in_files && !uses_grants {
+            Decision::DeniedByFiles
+        } else if is_denied {
+            Decision::DeniedByBinding
+        } else {
+            Decision::NoBinding
+        }
+    }
+
+    /// The bindings that make [`Acl::decide`] refuse the permission.
+    pub fn denials<'a>(
+        &self,
+        who: &Identity,
+        permission: Permission,
+        object: &str,
+        access: &'a Access,
+    ) -> Vec<&'a Binding> {
+        let is_denied = self.decide(who, permission, object, access) == Decision::DeniedByBinding;
+        if is_denied { permission.denials(who, object, access) } else { Vec::new() }
+    }
+
+    /// No binding takes away what the files give to a node, or to the certificate of an administrator, who must be able
+    /// to undo each denial.
+    fn may_be_denied(&self, who: &Identity, permission: Permission) -> bool {
+        let has_role = |action| who.user_name().is_none() && self.allows(who, action, CLUSTER);
+        permission != Permission::ANY && !has_role(Action::Admin) && !has_role(Action::Peer)
     }
 
     /// Counts a refusal, and writes one line to the log with the target `audit`. `from` is the caller's address.
-    pub fn refuse(&self, who: &Identity, permission: Permission, object: &str, from: impl Display) -> AccessDenial {
+    pub fn refuse(
+        &self,
+        who: &Identity,
+        permission: Permission,
+        object: &str,
+        access: &Access,
+        from: impl Display,
+    ) -> AccessDenial {
         self.shared.refused.fetch_add(1, Ordering::Relaxed);
         let subject = who.subject();
         let action = format_actions(permission.actions());
         let operation = permission.missing_operation(object).map(|(operation, _)| tracing::field::debug(operation));
         tracing::warn!(target: "audit", subject, action, object, address = %from, operation, "refused");
-        AccessDenial { who: who.clone(), permission, object: object.to_owned() }
+        let denial = self.denials(who, permission, object, access).first().map(ToString::to_string);
+        AccessDenial { who: who.clone(), permission, object: object.to_owned(), denial }
     }
 
     /// Whether the model supports deny rules. If so, bindings are ignored, so that they cannot override a denial.
@@ -232,9 +279,9 @@ impl WeakAcl {
 mod tests {
     use super::*;
     use crate::model::MODEL;
-    use crate::object::CLUSTER;
+    use crate::object::{ANY_TOPIC, EVERY_TOPIC};
     use crate::rules::tests::POLICY;
-    use seedlog_state::access::{AccessChange, AccessUpdate, Binding, Operation, ResourceType};
+    use seedlog_state::access::{AccessChange, AccessUpdate, Operation, ResourceType};
 
     #[test]
     fn a_new_policy_replaces_remembered_decisions_and_a_broken_one_changes_nothing() {
@@ -254,6 +301,20 @@ mod tests {
     }
 
     #[test]
+    fn a_line_with_an_empty_value_is_refused() {
+        let with_roles = MODEL.replace("[policy_effect]", "[role_definition]\ng = _, _\n\n[policy_effect]");
+        for (model, policy) in [
+            (MODEL, "p, user:shop, , admin"),
+            (MODEL, "p, user:shop, \" \", admin"),
+            (crate::PREFIX_MODEL, "p, , *, admin"),
+            (&with_roles, "p, operator, *, admin\ng, , operator"),
+        ] {
+            let refused = Acl::new(model, policy).unwrap_err().to_string();
+            assert!(refused.contains("one of its values is empty"), "{policy}: {refused}");
+        }
+    }
+
+    #[test]
     fn a_refusal_is_counted_and_tells_the_caller_what_it_may_not_do() {
         let acl = Acl::new(MODEL, POLICY).unwrap();
         for (who, permission, named) in [
@@ -262,7 +323,8 @@ mod tests {
             ("user:ann", Permission::CREATE_ON_FIRST_USE, "operation Create on the topic \"orders\""),
             ("user:ann", Permission::DESCRIBE_CLUSTER, "operation Describe on the cluster"),
         ] {
-            let refused = acl.refuse(&Identity::new(who), permission, "orders", "10.0.0.1:7").to_string();
+            let refused =
+                acl.refuse(&Identity::new(who), permission, "orders", &Access::default(), "10.0.0.1:7").to_string();
             assert_eq!(refused, format!("the access control list does not allow {who:?} the {named}"));
         }
         assert_eq!(acl.counters().refused, 4);
@@ -314,13 +376,67 @@ mod tests {
     fn only_a_binding_for_all_topics_counts_for_every_topic() {
         let all = granting_all("User:*", &[ResourceType::Topic]);
         for (is_prefix, name, expected) in [(false, "*", true), (true, "*", false), (true, "every", false)] {
-            let binding = Binding { is_prefix, name: name.to_owned(), ..all.bindings().next().unwrap().clone() };
+            let binding = Binding {
+                is_prefix,
+                name: name.to_owned(),
+                ..all.bindings(Effect::Allow).iter().next().unwrap().clone()
+            };
             let changes = vec![AccessChange::AddBinding(binding)];
             let access = Access::default().updated(AccessUpdate { revision: 0, random: Default::default(), changes });
-            assert_eq!(
-                Permission::READ.is_granted(&Identity::new("web"), crate::EVERY_TOPIC, &access.unwrap()),
-                expected
-            );
+            let access = access.unwrap();
+            assert_eq!(!Permission::READ.grants(&Identity::new("web"), EVERY_TOPIC, &access).is_empty(), expected);
+        }
+    }
+
+    /// Adds a denial for a topic, or for a prefix that ends in `.`.
+    fn denying(access: &Access, principal: &str, operation: Operation, name: &str) -> Access {
+        let (principal, is_prefix) = (principal.parse().unwrap(), name.ends_with('.'));
+        let denial = Binding { principal, resource_type: ResourceType::Topic, is_prefix, name: name.into(), operation };
+        let changes = vec![AccessChange::AddDenial(denial)];
+        access.updated(AccessUpdate { revision: access.revision(), random: Default::default(), changes }).unwrap()
+    }
+
+    #[test]
+    fn a_denial_overrides_grants_and_the_files_for_exactly_its_operation_and_names() {
+        let acl = Acl::new(MODEL, "p, user:in-file, *, consume\np, user:in-file, *, admin").unwrap();
+        let granted = granting_all("User:intern", &ResourceType::ALL);
+        for name in ["intern", "in-file"] {
+            let access = denying(&granted, &format!("User:{name}"), Operation::Read, "hr.");
+            let may =
+                |permission, object| acl.decide(&Identity::of_user(name), permission, object, &access).is_allowed();
+            assert!(!may(Permission::READ, "hr.salaries") && !may(Permission::READ, EVERY_TOPIC), "{name}");
+            assert!(!may(Permission::BACKUP, CLUSTER), "{name}");
+            assert!(may(Permission::DESCRIBE, "hr.salaries") && may(Permission::READ, "group:hr.a"), "{name}");
+            assert!(may(Permission::READ, "orders") && may(Permission::READ, ANY_TOPIC), "{name}");
+        }
+    }
+
+    #[test]
+    fn only_nodes_and_certificates_of_administrators_are_exempt_from_denials() {
+        let rules = ["root, *, admin", "node, *, peer", "user:root, *, admin", "web, a, admin"];
+        let readers = ["root", "node", "user:root", "web"];
+        let lines = rules.map(|rule| format!("p, {rule}\n")).concat()
+            + &*readers.map(|who| format!("p, {who}, *, consume\n")).concat();
+        let acl = Acl::new(MODEL, &lines).unwrap();
+        let access = denying(&Access::default(), "User:*", Operation::All, "*");
+        let allowed = readers.map(|who| acl.decide(&Identity::new(who), Permission::READ, "a", &access).is_allowed());
+        assert_eq!(allowed, [true, true, false, false]);
+    }
+
+    #[test]
+    fn a_producer_needs_a_grant_that_no_denial_covers() {
+        let all = granting_all("User:shop", &[ResourceType::Topic]);
+        let grant = |name: &str| {
+            let first = all.bindings(Effect::Allow).iter().next().unwrap().clone();
+            AccessChange::AddBinding(Binding { name: name.into(), is_prefix: name.ends_with('.'), ..first })
+        };
+        for (granted, denied, expected) in
+            [("a.b", "a.", false), ("a.", "*", false), ("a.", "a.b", true), ("*", "a.", true), ("a", "a", false)]
+        {
+            let update = AccessUpdate { revision: 0, random: Default::default(), changes: vec![grant(granted)] };
+            let access = denying(&Access::default().updated(update).unwrap(), "User:*", Operation::Write, denied);
+            let grants = Permission::REGISTER_PRODUCER.grants(&Identity::of_user("shop"), ANY_TOPIC, &access);
+            assert_eq!(!grants.is_empty(), expected, "{granted} {denied}");
         }
     }
 

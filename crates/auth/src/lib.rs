@@ -14,6 +14,7 @@
 
 mod acl;
 mod action;
+mod caller_bindings;
 mod decisions;
 mod expression;
 mod files;

@@ -1,14 +1,16 @@
 //! [`Permission`]: what a call needs, in the terms of the policy file and in those of Kafka's ACLs.
 
 use crate::action::Action::{self, Admin, Consume, Peer, Produce};
+use crate::caller_bindings::CallerBindings;
 use crate::identity::Identity;
-use crate::object::{ANY_TOPIC, CLUSTER, EVERY_TOPIC, resource_of};
-use seedlog_state::access::{Access, Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
+use crate::object::{CLUSTER, EVERY_TOPIC};
+use seedlog_state::access::{Access, Binding, Effect, Operation, ResourceType};
 
 const ANY_ACTION: &[Action] = &[Consume, Produce, Admin];
 
-/// A caller has a permission if the files allow one of its actions, or if a binding grants it. The operations are those
-/// of Kafka's authorizer: see "Operations and Resources on Protocols" in Kafka's documentation.
+/// A caller has a permission if the files allow one of its actions, or if a binding grants it, unless a binding denies
+/// it. The operations are those of Kafka's authorizer: see
+/// "Operations and Resources on Protocols" in Kafka's documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Permission {
     actions: &'static [Action],
@@ -109,41 +111,29 @@ impl Permission {
         }
     }
 
-    /// Whether a binding for the caller, or for everyone, grants the permission.
-    pub(crate) fn is_granted(self, who: &Identity, object: &str, access: &Access) -> bool {
-        [who.principal(), Principal::Everyone]
-            .iter()
-            .any(|principal| !self.grants(principal, object, access).is_empty())
-    }
-
-    /// The bindings of exactly this principal that grant the permission. For [`ANY_TOPIC`], only the first of them.
-    pub fn grants<'a>(self, principal: &Principal, object: &str, access: &'a Access) -> Vec<&'a Binding> {
-        let bindings_on = |resource_type, name, wanted| {
-            let mut bindings = access.bindings_for(principal, resource_type, name);
-            bindings.retain(|binding| binding.operation.includes(wanted));
-            bindings
-        };
-        let cluster_bindings = |wanted| bindings_on(ResourceType::Cluster, CLUSTER_NAME, wanted);
-        let object_bindings = |wanted| {
-            if object == ANY_TOPIC {
-                let mut topics = access.bindings_of(principal).filter(|it| it.resource_type == ResourceType::Topic);
-                return Vec::from_iter(topics.find(|binding| binding.operation.includes(wanted)));
-            }
-            if object == EVERY_TOPIC {
-                return bindings_on(ResourceType::Topic, "*", wanted).into_iter().filter(|it| !it.is_prefix).collect();
-            }
-            let (resource_type, name) = resource_of(object);
-            bindings_on(resource_type, name, wanted)
-        };
-
+    /// The bindings for the caller or for everyone that grant the permission, and that no binding overrides. Where any
+    /// resource will do, only the first of them.
+    pub fn grants<'a>(self, who: &Identity, object: &str, access: &'a Access) -> Vec<&'a Binding> {
+        let bindings = CallerBindings::new(who, access);
         match self.grant {
             RequiredBinding::Never => Vec::new(),
-            RequiredBinding::AnyBinding => access.bindings_of(principal).take(1).collect(),
-            RequiredBinding::OnObject(operation) => object_bindings(operation),
-            RequiredBinding::OnCluster(operation) => cluster_bindings(operation),
+            RequiredBinding::AnyBinding => bindings.all(Effect::Allow).take(1).collect(),
+            RequiredBinding::OnObject(operation) => bindings.granting(operation, object),
+            RequiredBinding::OnCluster(operation) => bindings.granting(operation, CLUSTER),
             RequiredBinding::Either { on_object, on_cluster } => {
-                [object_bindings(on_object), cluster_bindings(on_cluster)].concat()
+                [bindings.granting(on_object, object), bindings.granting(on_cluster, CLUSTER)].concat()
             }
         }
+    }
+
+    /// The bindings for the caller or for everyone that override what the files allow.
+    pub(crate) fn denials<'a>(self, who: &Identity, object: &str, access: &'a Access) -> Vec<&'a Binding> {
+        let bindings = CallerBindings::new(who, access);
+        // A backup has all records, and the keys of all passwords.
+        if self == Permission::BACKUP {
+            return [bindings.denying(Operation::Read, EVERY_TOPIC), bindings.denying(Operation::Alter, CLUSTER)]
+                .concat();
+        }
+        self.missing_operation(object).map_or_else(Vec::new, |(operation, object)| bindings.denying(operation, object))
     }
 }

@@ -43,6 +43,8 @@ pub enum BadLine {
     RoleLink,
     #[error("it has {count} values after `p`, and the model has {}: {}", fields.len(), fields.join(", "))]
     ValueCount { count: usize, fields: Vec<String> },
+    #[error("one of its values is empty; the object for all resources and the cluster is `*`")]
+    EmptyValue,
     #[error("{name:?} is not an action; the actions are {}", Action::ALL.map(Action::name).join(", "))]
     UnknownAction { name: String },
     #[error("keyMatch would ignore {rest:?} after the `*` of {pattern:?}; use regexMatch")]
@@ -96,6 +98,7 @@ impl Policy {
                 if line.values.len() != ROLE_LINK_VALUES {
                     return Err(BadLine::RoleLink);
                 }
+                check_not_empty(&line.values)?;
                 self.role_links.push(line);
             }
             _ if kind.contains([';', '\t']) => return Err(BadLine::Separator),
@@ -119,6 +122,8 @@ fn check_rule(model: &Model, values: &[String]) -> Result<(), BadLine> {
         return Err(BadLine::ValueCount { count: values.len(), fields });
     }
 
+    check_not_empty(values)?;
+
     for &position in &model.field_uses.actions {
         check_action(&values[position])?;
     }
@@ -138,6 +143,11 @@ fn check_rule(model: &Model, values: &[String]) -> Result<(), BadLine> {
         add_pattern(&values[position])?;
     }
     Ok(())
+}
+
+/// An empty object would stand for the cluster, and an empty pattern would match everything.
+fn check_not_empty(values: &[String]) -> Result<(), BadLine> {
+    if values.iter().any(|value| value.trim().is_empty()) { Err(BadLine::EmptyValue) } else { Ok(()) }
 }
 
 /// Rejects an unknown action, which would never match.

@@ -49,6 +49,13 @@ pub enum Error {
     /// The backup cannot be restored to the requested point.
     #[error("the backup has no log that ends {until}: {why}")]
     NotCovered { until: String, why: String },
+    #[error(
+        "the end of the backup says which access was revoked later, but {0}; --with-revoked-access restores without it, \
+         and makes such passwords and ACLs valid again"
+    )]
+    UnknownRevocations(Box<Error>),
+    #[error("the later ACLs that deny cannot be added: {0}")]
+    Revocations(seedlog_state::refusal::BadAccess),
     #[error(transparent)]
     Open(#[from] seedlog_log::OpenError),
     #[error(transparent)]

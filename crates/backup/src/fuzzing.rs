@@ -51,7 +51,7 @@ async fn sample_backup() -> (Target, Manifest) {
         chunks.push(info);
     }
     let finished = Some(FinishedBackup { chunks: chunks.len(), time_ms: 9_000 });
-    (target, Manifest { cluster_id: "0".repeat(32), raft_group: 0, chunks, finished })
+    (target, Manifest { cluster_id: "0".repeat(32), raft_group: 0, chunks, finished, used_tls: false })
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod gaps;
 mod manifest;
 mod offsets;
 mod restore;
+mod revocations;
 mod take;
 mod target;
 mod until;
@@ -29,7 +30,8 @@ mod verify;
 pub use error::Error;
 pub use gaps::missed_between;
 pub use offsets::PartitionRange;
-pub use restore::{RestorePlan, RestoreSummary, plan};
+pub use restore::{RestorePlan, RestoreSummary, RestoredAccess, plan, plan_with};
+pub use revocations::Revocations;
 pub use take::{BackupSummary, take};
 pub use target::Target;
 #[cfg(feature = "s3")]

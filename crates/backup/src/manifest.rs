@@ -21,6 +21,9 @@ pub struct Manifest {
     pub chunks: Vec<ChunkInfo>,
     /// `None` until the first backup is finished.
     pub finished: Option<FinishedBackup>,
+    /// A backup was taken over TLS. Version 0.3 ignores this field, and does not write it.
+    #[serde(default)]
+    pub used_tls: bool,
 }
 
 /// The last finished backup.

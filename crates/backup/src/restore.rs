@@ -8,6 +8,7 @@ use crate::chunk::Chunk;
 use crate::error::{Error, WhyNotCovered};
 use crate::manifest::{ChunkInfo, Manifest};
 use crate::offsets::PartitionRange;
+use crate::revocations::Revocations;
 use crate::target::Target;
 use crate::until::{LastChunk, RestorePoint};
 use rand::Rng as _;
@@ -16,11 +17,12 @@ use seedlog_runtime::blocking;
 use seedlog_runtime::buggify::Threshold;
 use seedlog_runtime::disk::Disk;
 use seedlog_runtime::memory::Budget;
+use seedlog_state::access::{Access, AccessUpdate};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::entry::{Entry, EntryId, EntryKind};
 use seedlog_state::settings::{ConfigKey, TopicChange};
 use seedlog_state::topics::{PartitionId, TopicInfo};
-use seedlog_state::{Command, State};
+use seedlog_state::{Command, FeatureLevel, State};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -32,6 +34,9 @@ const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 /// The writer syncs after this many entries, or about this many bytes.
 const BATCH_ENTRIES_MAX: usize = 16 << 10;
 const BATCH_BYTES: Threshold = Threshold::new(8 << 20, "small_writes", 4 << 10);
+
+/// Keeps an entry that changes users and ACLs small.
+const ACCESS_CHANGES_MAX: usize = 100;
 
 /// Describes a restored log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,9 +53,15 @@ pub struct RestoreSummary {
     pub ends_early: bool,
     /// The transactional ids that had an open transaction at the restore point. The restore aborts these transactions.
     pub aborted: Vec<String>,
-    /// The numbers of users and ACLs at the restore point, including those that the cluster deleted later.
+    /// The numbers of users and ACLs in the restored log.
     pub users: usize,
     pub acls: usize,
+    /// What the restored log has taken over from after the restore point.
+    pub revocations: Revocations,
+    /// Whether the cluster has run with TLS, as far as the backup shows.
+    pub used_tls: bool,
+    /// The payload of the last membership entry in the backup. The cluster may have grown after the restore point.
+    pub latest_membership: bytes::Bytes,
     /// The append time of the last entry, in milliseconds since 1970.
     pub time_ms: u64,
 }
@@ -64,13 +75,30 @@ pub struct RestorePlan<'a> {
     summary: RestoreSummary,
 }
 
+/// Which users and ACLs a restore to an earlier point has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestoredAccess {
+    /// Those of that point, without what the backup shows to be revoked later.
+    WithRevocations,
+    AsItWas,
+}
+
 /// Chooses the part of the last finished backup until `until`, or all of it.
 ///
 /// # Errors
 /// If there is no finished backup, if it lacks records just before `until` or has none before it, or if `until` is an
 /// offset inside a batch or names no partition of the backup.
 pub async fn plan(target: &mut Target, until: Option<RestorePoint>) -> Result<RestorePlan<'_>, Error> {
-    let (Manifest { cluster_id, chunks, .. }, finished) = Manifest::read_finished(target).await?;
+    plan_with(target, until, RestoredAccess::WithRevocations).await
+}
+
+/// As [`plan`], with a choice of the users and ACLs.
+pub async fn plan_with(
+    target: &mut Target,
+    until: Option<RestorePoint>,
+    access: RestoredAccess,
+) -> Result<RestorePlan<'_>, Error> {
+    let (Manifest { cluster_id, chunks, used_tls, .. }, finished) = Manifest::read_finished(target).await?;
     if let Some(until @ RestorePoint::Time(time_ms)) = &until {
         check_time(*time_ms, &chunks, finished.time_ms).map_err(|why| until.not_covered(why))?;
     }
@@ -97,12 +125,20 @@ pub async fn plan(target: &mut Target, until: Option<RestorePoint>) -> Result<Re
     }
 
     let end = &last.after.state;
-    if let Some(until) = until
+    if let Some(until) = &until
         && end.topics.kept_records() == 0
     {
         return Err(until.not_covered(WhyNotCovered::EmptyLog));
     }
 
+    let latest = match until {
+        None => last.after.clone(),
+        Some(_) => match newest.read(target).await {
+            Ok(chunk) => chunk.after,
+            Err(_) if access == RestoredAccess::AsItWas => last.after.clone(),
+            Err(error) => return Err(Error::UnknownRevocations(error.into())),
+        },
+    };
     let summary = RestoreSummary {
         cluster_id,
         topics: end.topics.infos(),
@@ -110,10 +146,18 @@ pub async fn plan(target: &mut Target, until: Option<RestorePoint>) -> Result<Re
         ends_early: last_position < requested_position,
         aborted,
         users: end.access.users().len(),
-        acls: end.access.bindings().len(),
+        acls: end.access.binding_count(),
+        revocations: Revocations::default(),
+        // Only a cluster with TLS stores users or ACLs. This covers the backups of version 0.3.
+        used_tls: used_tls || latest.state.access.revision() > 0,
+        latest_membership: latest.membership,
         time_ms: end.time_ms,
     };
-    Ok(RestorePlan { target, chunks: chunks[first_position..last_position].to_vec(), last, summary })
+    let mut plan = RestorePlan { target, chunks: chunks[first_position..last_position].to_vec(), last, summary };
+    if access == RestoredAccess::WithRevocations {
+        plan.apply_revocations(&latest.state.access)?;
+    }
+    Ok(plan)
 }
 
 /// The chunks of which a restored log consists.
@@ -209,6 +253,26 @@ impl RestorePlan<'_> {
             }
         }
         self.summary.topics = self.state().topics.infos();
+    }
+
+    /// Ends the log with commands that take away what `latest` no longer allows.
+    fn apply_revocations(&mut self, latest: &Access) -> Result<(), Error> {
+        let revocations = Revocations::between(&self.state().access, latest);
+        if !revocations.added_denials.is_empty() && self.state().level < FeatureLevel::V0_4 {
+            let term = self.last.after.last.map_or(0, |last| last.term);
+            self.append_command(&Command::RaiseLevel { term, level: FeatureLevel::V0_4 });
+        }
+        for changes in revocations.changes().chunks(ACCESS_CHANGES_MAX) {
+            let (revision, random) = (self.state().access.revision(), latest.decoy_key().clone());
+            let update = AccessUpdate { revision, random, changes: changes.to_vec() };
+            self.state().access.updated(update.clone()).map_err(Error::Revocations)?;
+            self.append_command(&Command::Access(update));
+        }
+
+        self.summary.users = self.last.after.state.access.users().len();
+        self.summary.acls = self.state().access.binding_count();
+        self.summary.revocations = revocations;
+        Ok(())
     }
 
     fn append_command(&mut self, command: &Command) {
@@ -342,7 +406,7 @@ mod tests {
                 after,
             }];
             let finished = Some(FinishedBackup { chunks: 1, time_ms: 1_000 });
-            Manifest { cluster_id: String::new(), raft_group: 0, chunks, finished }.write(&mut target).await.unwrap();
+            Manifest { chunks, finished, ..Manifest::default() }.write(&mut target).await.unwrap();
             let error = plan(&mut target, Some(RestorePoint::Time(500))).await.err().unwrap().to_string();
             assert!(error.contains(wanted), "{error}");
         }

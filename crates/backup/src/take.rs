@@ -56,7 +56,8 @@ pub async fn take(target: &mut Target, client: &Client, progress: impl Fn(u64, u
     let mut end_index = header.end_index;
     let mut is_confirmed = header.confirmed;
 
-    let manifest = Manifest { cluster_id: header.cluster_id, raft_group: RAFT_GROUP, ..manifest };
+    let used_tls = manifest.used_tls || client.has_tls();
+    let manifest = Manifest { cluster_id: header.cluster_id, raft_group: RAFT_GROUP, used_tls, ..manifest };
     if is_new_target {
         // Write the manifest before the first chunk, so that chunks without a manifest always mean that it was lost.
         manifest.write(target).await?;

@@ -26,7 +26,7 @@ mod transactions;
 
 pub use access::AccessStore;
 pub use broker::Broker;
-pub use cleaner::compaction::{CompactionProblem, CompactionStatus};
+pub use cleaner::compaction::{CompactionProblem, CompactionStatus, SparedValueCause, SweepStatus, has_dirty_records};
 pub use cleaner::erasure::check_erasure_extents;
 pub use cleaner::held_back::{CleanerObstacle, HeldBackSpace};
 pub use groups::Group;

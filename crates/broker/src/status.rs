@@ -1,6 +1,6 @@
 //! [`BrokerStatus`]: what the leader's tasks report about their work.
 
-use crate::cleaner::compaction::CompactionStatus;
+use crate::cleaner::compaction::{CompactionStatus, SweepStatus};
 use crate::cleaner::held_back::HeldBackSpace;
 use crate::tier::status::TierStatus;
 use seedlog_runtime::{Mutex, watch};
@@ -32,6 +32,7 @@ pub struct BrokerStatus {
     pub(crate) held_back: watch::Sender<Option<HeldBackSpace>>,
     pub(crate) compaction: watch::Sender<CompactionStatus>,
     pub(crate) erasure_obstacle: Mutex<Option<TooFewExtents>>,
+    pub(crate) sweep: Mutex<SweepStatus>,
     pub(crate) gathering: Mutex<GatheringStatus>,
     pub(crate) tier: Arc<Mutex<TierStatus>>,
     /// [`seedlog_groups::Coordinator::waiting_for_joins`] after the coordinator's last event.
@@ -54,6 +55,14 @@ impl BrokerStatus {
     /// Why the erasure that is due cannot begin. `None` on a follower.
     pub fn erasure_obstacle(&self) -> Option<TooFewExtents> {
         *self.erasure_obstacle.lock()
+    }
+
+    /// Asks the leader's cleaner to remove the values of the keys that the entries before `end_index` have deleted.
+    /// Returns how far it has come.
+    pub fn request_sweep(&self, end_index: u64) -> SweepStatus {
+        let mut status = self.sweep.lock();
+        status.wanted_end = status.wanted_end.max(end_index);
+        status.clone()
     }
 
     pub fn gathering(&self) -> GatheringStatus {

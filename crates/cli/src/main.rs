@@ -24,7 +24,7 @@ use commands::{
     acl, agent, backup, bench, certs, client, cluster, completions, consume, debug, dev, doctor, group, k8s_hook,
     mirror, produce, profile, quota, status, topic, transaction, user,
 };
-use connect::profiles::{self, ProfiledCommand};
+use connect::precedence::{self, ProfiledCommand};
 use failure::{Exit, Failure};
 use logs::{Logs, print_message};
 use output::question;
@@ -33,10 +33,12 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     host_names::look_up_without_modules();
-    let matches = match parse_command_line() {
-        Ok(matches) => matches,
-        Err(failure) => return report(failure),
+    let given = command_line::command().try_get_matches().unwrap_or_else(|error| exit_with(error));
+    let ProfiledCommand { matches, cluster, skipped_profile } = match precedence::apply(&Cli::command(), given) {
+        Ok(profiled) => profiled,
+        Err(failure) => return report(&failure),
     };
+    cluster.into_iter().for_each(question::name_cluster);
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let is_service = matches!(cli.command, Command::Agent(_) | Command::Mirror(_) | Command::K8sHook(_));
     let logs = match Logs::start(cli.log.as_deref().unwrap_or_default(), cli.log_format, is_service) {
@@ -58,19 +60,20 @@ fn main() -> ExitCode {
 
     let result = run(cli, &matches, logs);
     logs::flush();
-    result.unwrap_or_else(report)
+    result.unwrap_or_else(|failure| {
+        let exit_code = report(&failure);
+        if let Some(name) = skipped_profile.filter(|_| failure.is_refusal()) {
+            let word = seedlog_runtime::text::shell_word(&name);
+            let advice = format!("to use its credentials here, add --profile {word}");
+            print_message("ERROR", format_args!("seedlog: the profile {name:?} has other addresses; {advice}"));
+        }
+        exit_code
+    })
 }
 
-fn report(failure: Failure) -> ExitCode {
+fn report(failure: &Failure) -> ExitCode {
     print_message("ERROR", format_args!("seedlog: {failure}"));
     ExitCode::from(failure.exit_code())
-}
-
-fn parse_command_line() -> Result<ArgMatches, Failure> {
-    let given = command_line::command().try_get_matches().unwrap_or_else(|error| exit_with(error));
-    let ProfiledCommand { matches, cluster } = profiles::apply(Cli::command(), given)?;
-    cluster.into_iter().for_each(question::name_cluster);
-    Ok(matches)
 }
 
 /// clap quotes a wrong argument as it is, however long it is and whatever characters it has.
@@ -152,6 +155,7 @@ fn run(cli: Cli, matches: &ArgMatches, logs: Logs) -> Exit {
         Command::Quota(QuotaCommand::List(args)) => runtime::run(quota::list(args, format)),
         Command::Quota(QuotaCommand::Delete(args)) => runtime::run(quota::delete(args, format)),
         Command::Acl(AclCommand::Allow(args)) => runtime::run(acl::change::allow(args, format)),
+        Command::Acl(AclCommand::Deny(args)) => runtime::run(acl::change::deny(args, format)),
         Command::Acl(AclCommand::Remove(args)) => runtime::run(acl::change::remove(args, format)),
         Command::Acl(AclCommand::List(args)) => runtime::run(acl::show::list(args, format)),
         Command::Acl(AclCommand::Check(args)) => runtime::run(acl::show::check(args, format)),

@@ -4,10 +4,11 @@ use crate::client::Client;
 use crate::error::Error;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use seedlog_api::v1::{
-    BackupRequest, BackupResponse, ClaimTierRequest, DiagnoseRequest, DiagnoseResponse, EraseDeletedRequest,
-    GetErasureRequest, GetErasureResponse, RaiseFeatureLevelRequest, RemoveServerRequest, ReplaceServerRequest,
-    ReportBackupRequest, ScrubRequest, ScrubResponse, SetErasureDelayRequest, SetLogLevelsRequest,
-    SurveyServersRequest, SurveyServersResponse, TransferLeaderRequest, VerifyTierRequest, VerifyTierResponse,
+    BackupRequest, BackupResponse, ClaimTierRequest, CompactDeletedRequest, CompactDeletedResponse, DiagnoseRequest,
+    DiagnoseResponse, EraseDeletedRequest, GetErasureRequest, GetErasureResponse, RaiseFeatureLevelRequest,
+    RemoveServerRequest, ReplaceServerRequest, ReportBackupRequest, ScrubRequest, ScrubResponse,
+    SetErasureDelayRequest, SetLogLevelsRequest, SurveyServersRequest, SurveyServersResponse, TransferLeaderRequest,
+    VerifyTierRequest, VerifyTierResponse,
 };
 use seedlog_runtime::rpc::{wire, wire_stream};
 use tonic::Status;
@@ -151,6 +152,16 @@ impl Client {
     pub async fn erase_deleted(&self) -> Result<(), Error> {
         let call = |request| async { self.admin.clone().erase_deleted(request).await };
         self.unary(EraseDeletedRequest {}, call).await.map(drop)
+    }
+
+    /// Makes the leader remove the values of deleted keys from the compacted topics, and tells how far it has come. Pass
+    /// 0, and then the `end_index` of the response until it `is_done`. Then [`Client::erase_deleted`] covers them.
+    ///
+    /// # Errors
+    /// [`ApiError::NoLeader`](crate::ApiError::NoLeader) at a follower. It is safe to retry the call.
+    pub async fn compact_deleted(&self, end_index: u64) -> Result<CompactDeletedResponse, Error> {
+        let call = |request| async { self.admin.clone().compact_deleted(request).await };
+        self.unary(CompactDeletedRequest { end_index }, call).await
     }
 
     /// Tells whether deleted records may still be on a disk, and how far an erasure has come.

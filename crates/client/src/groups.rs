@@ -74,6 +74,16 @@ impl Client {
         }
     }
 
+    /// Whether there are groups that the caller may not see.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The call changes nothing.
+    pub async fn has_hidden_groups(&self) -> Result<bool, Error> {
+        let call = |request| async { self.groups.clone().list_groups(request).await };
+        let request = ListGroupsRequest { include_settings: true, ..ListGroupsRequest::default() };
+        Ok(self.unary(request, call).await?.has_hidden_groups)
+    }
+
     /// Returns the members of a group, their partitions, the committed offsets and the lag.
     ///
     /// # Errors

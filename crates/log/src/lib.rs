@@ -50,7 +50,9 @@ pub use by_time::CandidateRange;
 pub use change_owner::change_owner;
 pub use check::TornTail;
 pub use compact::key_map::capacity as key_map_capacity;
-pub use compact::{AbortedStretch, CleanableRecords, CompactionEntry, CompactionPass, PassError, PassPlan};
+pub use compact::{
+    AbortedStretch, CleanableRecords, CompactionEntry, CompactionPass, PassError, PassPlan, TombstoneScan,
+};
 pub use compare::{Comparison, Difference, compare};
 pub use config::{CHECKPOINTS_PER_SEGMENT, Config};
 pub use data_dir::DataDir;

@@ -143,6 +143,11 @@ impl Writer {
         &self.checkpoint.state
     }
 
+    /// The payload of the last membership entry written.
+    pub fn membership(&self) -> &[u8] {
+        &self.checkpoint.membership
+    }
+
     /// See [`Checkpoint::reset_transactions_entry`].
     pub fn reset_transactions_entry(&self) -> Option<Entry> {
         self.checkpoint.reset_transactions_entry()

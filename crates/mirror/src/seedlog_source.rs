@@ -109,7 +109,10 @@ impl Source for SeedlogSource {
     fn may_hide_groups(&self) -> SourceFuture<'_, bool> {
         Box::pin(async {
             match self.cluster.describe_group(ANY_GROUP).await {
-                Ok(_) | Err(Error::Server(ApiError::UnknownGroup { .. })) => Ok(false),
+                // An ACL that denies can still hide single groups.
+                Ok(_) | Err(Error::Server(ApiError::UnknownGroup { .. })) => {
+                    self.cluster.has_hidden_groups().await.map_err(MirrorError::from_call(self.side))
+                }
                 Err(Error::Server(ApiError::PermissionDenied { .. })) => Ok(true),
                 Err(error) => Err(MirrorError::from_call(self.side)(error)),
             }

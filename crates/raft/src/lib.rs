@@ -93,7 +93,7 @@ pub use repair::context::{StartContext, StartupRepairStatus};
 pub use repair::counters::{RepairCounters, RepairCounts};
 pub use repair::queue::{LiveRepairs, SuspectedDamage};
 pub use repair::scrub::ScrubProgress;
-pub use startup::found_cluster::{FoundClusterError, found_cluster};
+pub use startup::found_cluster::{FoundClusterError, found_cluster, voter_count};
 pub use startup::stopped_node::StoppedNode;
 pub use state_limits::state_limits;
 pub use stop::{StopReason, StopSignal as NodeStopSignal};

@@ -116,6 +116,7 @@ methods!(
     ReplaceServer,
     TransferLeader,
     RaiseFeatureLevel,
+    CompactDeleted,
     EraseDeleted,
     GetErasure,
     SetErasureDelay,

@@ -80,7 +80,7 @@ fn record_outcome(
     service.usage().traffic.acks.record_duration(measurement.began.elapsed());
     if !produced.repeated {
         service.usage().traffic.produced.add(measurement.records, measurement.bytes);
-        service.note_disk_has_space();
+        service.disk_full_log().note_space();
     }
     Ok(produced)
 }

@@ -134,6 +134,7 @@ impl Command {
     pub fn level(&self) -> FeatureLevel {
         match self {
             Command::RaiseLevel { level, .. } => *level,
+            Command::Access(update) if update.changes_denials() => FeatureLevel::V0_4,
             Command::Tier(_) | Command::Queue { .. } => FeatureLevel::V0_3,
             _ if self.enables_tiering() => FeatureLevel::V0_3,
             Command::SetQuotas(_)

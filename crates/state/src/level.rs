@@ -56,6 +56,7 @@ impl FeatureLevel {
                 "you can use tiered storage and share groups, deleted records are erased from the disks by a deadline, \
                  and topics keep their declared replication factor",
             ),
+            FeatureLevel::V0_4 => Some("you can use ACLs that deny"),
             _ => None,
         }
     }

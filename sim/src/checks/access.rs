@@ -52,7 +52,9 @@ impl AccessAttempt<'_> {
     fn is_allowed(&self, state: &AccessState, key: &UserKey) -> bool {
         let policy_file_allows = |need| self.policy_file_rules.iter().any(|rule| grants(rule, &key.user, need));
         state.keys.contains(key)
-            && self.need.is_none_or(|need| policy_file_allows(need) || state.allows(&key.user, need))
+            && self.need.is_none_or(|need| {
+                (policy_file_allows(need) || state.allows(&key.user, need)) && !state.denies(&key.user, need)
+            })
     }
 }
 
@@ -85,7 +87,12 @@ mod tests {
             name: "or".to_owned(),
             operation: Operation::Read,
         };
-        AccessState { index: 1, keys: vec![UserKey { user, credential }], bindings: [binding].into() }
+        AccessState {
+            index: 1,
+            keys: vec![UserKey { user, credential }],
+            bindings: [binding].into(),
+            denials: [].into(),
+        }
     }
 
     /// The decisions that are right for the password `mine`. The node has had the passwords `applied` since the login,
@@ -112,6 +119,14 @@ mod tests {
         assert_eq!(decisions(RequiredPermission { operation: Operation::Write, ..READ }), [Denied]);
         assert_eq!(decisions(RequiredPermission { resource_type: ResourceType::Group, ..READ }), [Denied]);
         assert_eq!(decisions(RequiredPermission { name: "o", ..READ }), [Denied]);
+    }
+
+    #[test]
+    fn canary_a_denial_covers_its_operation_and_none_that_this_implies() {
+        let mut state = state("mine");
+        state.denials = state.bindings.clone();
+        assert!(state.denies("alice", READ) && !state.denies("bob", READ));
+        assert!(!state.denies("alice", RequiredPermission { operation: Operation::Describe, ..READ }));
     }
 
     #[test]

@@ -46,6 +46,18 @@ pub fn check(paths: &[PathBuf], LastCopy { index, what }: &LastCopy) -> Result<(
     }
 }
 
+/// After the compaction that precedes an erasure, only the `spared` topics may have any of `values`.
+pub fn check_values_are_gone(model: &Model, values: &[(PartitionId, u64)], spared: &[String]) -> Result<(), String> {
+    let remaining = model.values_of_deleted_keys();
+    let is_unreported = |value: &&(PartitionId, u64)| {
+        remaining.contains(value) && !spared.contains(&model.partition_by_id(value.0).topic)
+    };
+    values.iter().find(is_unreported).map_or(Ok(()), |(id, offset)| {
+        let name = &model.partition_by_id(*id).name;
+        Err(format!("the deleted keys are reported as compacted, but offset {offset} of {name} has the value of one"))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -39,7 +39,7 @@ mod tests {
     use seedlog_client::Header;
 
     fn log(first: u64, values: &[u8]) -> PartitionContents {
-        let headers = || vec![Header { name: "h".into(), value: "v".into() }];
+        let headers = || vec![Header::new("h", "v")];
         let record = |(offset, value): (u64, &u8)| Record {
             offset,
             value: vec![*value].into(),

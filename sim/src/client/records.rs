@@ -44,7 +44,7 @@ pub fn vary(mut record: Record, plan: &Plan, rng: &mut ChaCha12Rng) -> Record {
     for _ in 0..pick(&[0, 0, 0, 0, 1, 1, 3], rng) {
         let name = pick(&["Origin", "Origin", "trace", ""], rng);
         let value = pick(&["Shop 1", "Shop 2", "Shop 12", ""], rng);
-        record.headers.push(Header { name: name.into(), value: value.into() });
+        record.headers.push(Header::new(name, value));
     }
     if rng.random_bool(0.1) {
         record.r#type = pick(&[1, 4, u32::MAX], rng);

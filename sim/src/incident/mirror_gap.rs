@@ -1,12 +1,15 @@
-//! A topic that a mirror cannot copy must hold back the group offsets, and no other topic.
+//! A topic that a mirror cannot copy must hold back the group offsets, and no other topic. A failover must then
+//! keep the copied records, whatever the destination's default retention is.
 
 use super::{IncidentContext, ScriptResult, commit, committed, connect, expect_eq, record};
+use crate::machine::address;
 use crate::plan::Plan;
 use crate::side_cluster::{Node, wait_until_ready};
 use crate::trace::Trace;
 use crate::world::World;
 use rand::RngExt as _;
-use seedlog_client::TopicChange;
+use seedlog_api::v1::ConfigChange;
+use seedlog_client::{Client, TopicChange};
 use seedlog_mirror::{Mirror, MirrorOptions};
 use seedlog_runtime::clock;
 use std::sync::Arc;
@@ -70,7 +73,22 @@ async fn fail_and_recover(context: &mut IncidentContext, destination: &Plan) -> 
         run_for_a_while(context, mirror(options)).await?,
         vec![],
     )?;
-    expect_eq("the mirror of the writable topic", copy_of("empty").info().await?.mirror_of, String::new())
+    expect_eq("the mirror of the writable topic", copy_of("empty").info().await?.mirror_of, String::new())?;
+    fail_over(destination).await
+}
+
+async fn fail_over(destination: &Plan) -> ScriptResult {
+    let short_retention = ConfigChange { name: "retention.ms".to_owned(), value: Some("100".to_owned()) };
+    Client::connect(&address(destination.site, 1))?.set_topic_defaults(vec![short_retention]).await?;
+    let [orders, inheriting] = ["orders", "inheriting"].map(|name| connect(destination).topic(name));
+    orders.set_topic(TopicChange { mirror_of: Some(String::new()), ..TopicChange::default() }).await?;
+
+    inheriting.create_topic(TopicChange::default()).await?;
+    inheriting.produce_batch(vec![record(0, 10)]).await?;
+    while !inheriting.only_partition().offsets().await?.is_empty() {
+        clock::sleep(Duration::from_secs(1)).await;
+    }
+    expect_eq("the records of a copy after a failover", orders.only_partition().offsets().await?, 0..2)
 }
 
 /// Returns the names of the failed topics.

@@ -3,7 +3,9 @@
 
 use super::Model;
 use seedlog_auth::Password;
-use seedlog_state::access::{self, AccessChange, Binding, Credential, Mechanism, Operation, Principal, ResourceType};
+use seedlog_state::access::{
+    self, AccessChange, Binding, Credential, Effect, Mechanism, Operation, Principal, ResourceType,
+};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,6 +15,7 @@ pub struct AccessState {
     /// Oldest first.
     pub keys: Vec<UserKey>,
     pub bindings: BTreeSet<Binding>,
+    pub denials: BTreeSet<Binding>,
 }
 
 /// A stored credential of a user. A login remains valid as long as the key that it matched exists.
@@ -63,6 +66,16 @@ impl AccessState {
         self.bindings.iter().any(|binding| grants(binding, user, need))
     }
 
+    /// A denial covers only its own operation, or all.
+    pub fn denies(&self, user: &str, need: RequiredPermission) -> bool {
+        let mut denials = self.denials.iter().filter(|it| [Operation::All, need.operation].contains(&it.operation));
+        denials.any(|denial| grants(denial, user, need))
+    }
+
+    pub fn bindings(&self, effect: Effect) -> &BTreeSet<Binding> {
+        if effect == Effect::Deny { &self.denials } else { &self.bindings }
+    }
+
     pub fn change(&mut self, change: AccessChange) {
         match change {
             AccessChange::SetCredential { user, credential } => {
@@ -72,6 +85,8 @@ impl AccessState {
             AccessChange::DeleteCredential { user, mechanism } => self.remove_key(&user, mechanism),
             AccessChange::AddBinding(binding) => _ = self.bindings.insert(binding),
             AccessChange::RemoveBinding(binding) => _ = self.bindings.remove(&binding),
+            AccessChange::AddDenial(binding) => _ = self.denials.insert(binding),
+            AccessChange::RemoveDenial(binding) => _ = self.denials.remove(&binding),
         }
     }
 
@@ -117,7 +132,7 @@ impl Model {
             |key: &UserKey| actual.user(&key.user).is_some_and(|keys| keys.iter().any(|it| *it == key.credential));
         let key_count: usize = actual.users().map(|(_, keys)| keys.iter().count()).sum();
         let has_same_keys = key_count == expected.keys.len() && expected.keys.iter().all(has_key);
-        if has_same_keys && actual.bindings().eq(&expected.bindings) {
+        if has_same_keys && Effect::ALL.iter().all(|it| actual.bindings(*it).iter().eq(expected.bindings(*it))) {
             return Ok(());
         }
         Err(format!("the nodes have {actual:?}, expected {expected:?}"))
@@ -143,6 +158,8 @@ fn describe(change: &AccessChange) -> String {
         AccessChange::DeleteCredential { user, mechanism } => format!("deletes {} of user {user}", mechanism.name()),
         AccessChange::AddBinding(binding) => format!("adds the ACL {binding}"),
         AccessChange::RemoveBinding(binding) => format!("removes the ACL {binding}"),
+        AccessChange::AddDenial(binding) => format!("denies {binding}"),
+        AccessChange::RemoveDenial(binding) => format!("no longer denies {binding}"),
     }
 }
 

@@ -186,6 +186,13 @@ impl Model {
             let what = format!("entry {} uses the consumer protocol at level {}", entry.id.index, state.level);
             return Err(Mismatch { check: "feature level", what });
         }
+        if let Command::Access(update) = &command
+            && update.changes.iter().any(|change| matches!(change, seedlog_state::access::AccessChange::AddDenial(_)))
+            && state.level < FeatureLevel::V0_4
+        {
+            let what = format!("entry {} adds an ACL that denies at level {}", entry.id.index, state.level);
+            return Err(Mismatch { check: "feature level", what });
+        }
 
         match command {
             Command::CreateTopic { name, settings } => self.change_topic(&name, &settings),

@@ -111,6 +111,27 @@ impl Model {
         DeletedRecords { records, refused_index: self.refused_index }
     }
 
+    /// The live values in compacted topics that a committed tombstone follows, by partition and offset.
+    pub fn values_of_deleted_keys(&self) -> Vec<(PartitionId, u64)> {
+        let is_compacted =
+            |name: &str| self.topics.get(name).and_then(|it| it.now().as_ref()).is_some_and(Topic::is_compacted);
+        let mut found = Vec::new();
+        for (id, partition) in self.partitions.iter().filter(|(_, it)| is_compacted(&it.topic)) {
+            let mut values = std::collections::BTreeMap::<_, Vec<_>>::new();
+            for it in
+                partition.live().filter(|it| matches!(it.fate, super::transactions::CommitStatus::Committed { .. }))
+            {
+                let Some(key) = &it.record.key else { continue };
+                if it.record.tombstone {
+                    found.extend(values.remove(key).unwrap_or_default());
+                } else {
+                    values.entry(key).or_default().push((*id, it.record.offset));
+                }
+            }
+        }
+        found
+    }
+
     pub fn partition_by_id(&self, id: PartitionId) -> &Partition {
         &self.partitions[&id]
     }

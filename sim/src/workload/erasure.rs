@@ -12,6 +12,7 @@ use crate::plan::{Fault, FaultTarget, PlannedFault};
 use seedlog_broker::CleanerObstacle;
 use seedlog_client::Topic;
 use seedlog_runtime::clock;
+use seedlog_state::topics::PartitionId;
 
 /// The number of the client.
 const ERASER: u32 = 912;
@@ -41,6 +42,7 @@ impl Workload for Erasure {
         "erasure_beside_a_transaction",
         "erasure_on_a_full_disk",
         "deletion_during_an_erasure",
+        "deleted_keys_compacted",
     ];
 
     fn draw(plan: &mut Plan, rng: &mut ChaCha12Rng) -> Option<Erasure> {
@@ -102,6 +104,11 @@ impl Operator {
     /// Requests an erasure, and checks the disks when it is complete.
     async fn request(&mut self) -> Result<(), Error> {
         let world = self.context.world.clone();
+        let values = world.lock().model.values_of_deleted_keys();
+        if !values.is_empty() {
+            self.compact(&values).await?;
+        }
+
         let deleted = world.lock().model.deleted_records();
         let members_since = world.full_membership_since();
         let term = world.term();
@@ -124,6 +131,26 @@ impl Operator {
                 Ok(()) => world.count("erased_on_request"),
                 Err(what) => world.fail("erased", format!("an erasure is reported as complete, but {what}")),
             }
+        }
+        Ok(())
+    }
+
+    /// Has the values of deleted keys removed. Each of `values` must then be gone, unless its topic is named.
+    async fn compact(&mut self, values: &[(PartitionId, u64)]) -> Result<(), Error> {
+        let mut step = self.caller.client().compact_deleted(0).await?;
+        while !step.is_done {
+            madsim::time::sleep(POLL_EVERY).await;
+            match self.caller.client().compact_deleted(step.end_index).await {
+                Ok(next) => step = next,
+                Err(_) => self.caller.fail_over(),
+            }
+        }
+
+        let spared = Vec::from_iter(step.spared_topics.into_iter().map(|topic| topic.name));
+        let checked = erased::check_values_are_gone(&self.context.world.lock().model, values, &spared);
+        match checked {
+            Ok(()) => self.context.world.count("deleted_keys_compacted"),
+            Err(what) => self.context.world.fail("erased", what),
         }
         Ok(())
     }

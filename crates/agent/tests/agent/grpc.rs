@@ -75,7 +75,7 @@ async fn a_record_comes_back_whole_with_its_place() {
         tombstone: false,
         value: "value".into(),
         key: Some("key".into()),
-        headers: vec![Header { name: "trace".into(), value: "7".into() }],
+        headers: vec![Header::new("trace", "7")],
         timestamp_ms: Some(-1),
         r#type: 4,
         // Set by the node, so it is ignored here.

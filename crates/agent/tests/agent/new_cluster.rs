@@ -60,7 +60,8 @@ fn found(disk: &Arc<SimDisk>, dir: &Path) -> Result<Identity, String> {
     let disk: Arc<dyn Disk> = disk.clone();
     let new = NewCluster::begin(&disk, dir).map_err(|error| error.to_string())?;
     new.copy_log(Path::new("/old")).map_err(|error| error.to_string())?;
-    new.finish("node-2", "127.0.0.1:1").map_err(|error| error.to_string())
+    let founded = new.with_voters(Some(1)).finish("node-2", "127.0.0.1:1");
+    founded.map(|founded| founded.identity).map_err(|error| error.to_string())
 }
 
 #[tokio::test]

@@ -85,7 +85,7 @@ async fn a_record_must_meet_all_conditions() {
     let records = [
         Record { key: Some("order-1".into()), ..record(50, "paid") },
         Record { key: Some("order-12".into()), ..record(10, "M\u{fc}ller (a.b)") },
-        Record { headers: vec![Header { name: "trace".into(), value: "ORDER-1".into() }], ..record(40, "axb") },
+        Record { headers: vec![Header::new("trace", "ORDER-1")], ..record(40, "axb") },
         Record { key: Some("".into()), ..record(20, "paid") },
     ];
     produce(&agent, 0, &records, Compression::None).await;

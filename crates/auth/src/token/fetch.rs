@@ -26,6 +26,8 @@ pub struct KeyFetcher {
     client: Client,
     /// Whether the configured URL lacks TLS. Otherwise the discovery document must not lead to one that does.
     allows_http: bool,
+    /// Has a bearer token for the requests. It is read each time, because Kubernetes rotates it.
+    token_file: Option<PathBuf>,
 }
 
 #[derive(Deserialize)]
@@ -51,18 +53,18 @@ impl KeyFetcher {
         let client = builder.build().map_err(|error| {
             format!("cannot set up TLS: {}; name the issuer's CA with oidc-ca-file", http_client::root_cause(error))
         })?;
-        Ok(KeyFetcher { location, client, allows_http: !uses_tls })
+        Ok(KeyFetcher { location, client, allows_http: !uses_tls, token_file: None })
+    }
+
+    pub fn with_token_file(self, token_file: Option<PathBuf>) -> KeyFetcher {
+        KeyFetcher { token_file, ..self }
     }
 
     async fn read_document(&self) -> Result<Vec<u8>, String> {
         match &self.location {
             KeyLocation::Discovery { issuer } => self.get(&self.discover(issuer).await?).await,
             KeyLocation::Url(url) => self.get(url).await,
-            KeyLocation::File(path) => {
-                let path = path.clone();
-                let read = move || text::read_file(&path).map_err(|error| format!("{}: {error}", path.display()));
-                blocking(read).await.map(String::into_bytes)
-            }
+            KeyLocation::File(path) => read_file(path.clone()).await.map(String::into_bytes),
         }
     }
 
@@ -84,9 +86,15 @@ impl KeyFetcher {
         let url =
             parse_url(url, self.allows_http).map_err(|why| format!("the URL of the keys is not allowed: {why}"))?;
         let failed = |error| format!("{url}: {}", http_client::root_cause(error));
-        let response = self.client.get(url.clone()).send().await.map_err(failed)?;
-        if response.status() != 200 {
-            return Err(format!("{url} responds with HTTP status {}, expected 200", response.status().as_u16()));
+        let mut request = self.client.get(url.clone());
+        if let Some(path) = &self.token_file {
+            request = request.bearer_auth(read_file(path.clone()).await?.trim());
+        }
+        let response = request.send().await.map_err(failed)?;
+        let status = response.status().as_u16();
+        if status != 200 {
+            let advice = if matches!(status, 401 | 403) { "; see oidc-keys-token-file" } else { "" };
+            return Err(format!("{url} responds with HTTP status {status}, expected 200{advice}"));
         }
         let body = http_client::read_body(response, DOCUMENT_BYTES_MAX).await.map_err(failed)?;
         body.ok_or_else(|| format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes"))
@@ -97,6 +105,10 @@ impl KeySource for KeyFetcher {
     fn fetch(&self) -> BoxFuture<'_, Result<KeySet, String>> {
         Box::pin(async { KeySet::parse(&self.read_document().await?) })
     }
+}
+
+async fn read_file(path: PathBuf) -> Result<String, String> {
+    blocking(move || text::read_file(&path).map_err(|error| format!("{}: {error}", path.display()))).await
 }
 
 /// Whoever can change the keys on their way can log in as anyone. So only loopback may lack TLS.

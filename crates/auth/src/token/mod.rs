@@ -5,6 +5,7 @@
 mod fetch;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
+mod holder;
 mod issuer;
 mod keys;
 mod message;
@@ -61,8 +62,10 @@ pub enum BadToken {
     Signature,
     #[error("the token's claim {name} is {found}, expected {expected}")]
     Claim { name: String, found: String, expected: String },
-    #[error("the token is an ID token, expected an access token")]
-    IdToken,
+    #[error("the token's type is {found}, expected an access token")]
+    Kind { found: String },
+    #[error("the token's claim {sign} shows a person's login, but {user_claim} names the application")]
+    OfPerson { sign: &'static str, user_claim: String },
     #[error("the token expired {seconds} s ago, by this node's clock")]
     Expired { seconds: u64 },
     #[error("the token is valid only in {seconds} s, by this node's clock")]
@@ -86,11 +89,15 @@ impl TokenRules {
         keys.check_signature(token)?;
 
         let text = |name: &str| claims.get(name).and_then(Value::as_str);
-        if [text("typ"), text("token_use")].into_iter().flatten().any(|kind| kind.eq_ignore_ascii_case("id")) {
-            return Err(BadToken::IdToken);
+        let header = jsonwebtoken::decode_header(token).map_err(|_| BadToken::Malformed)?;
+        let mut kinds = [header.typ.as_deref(), text("typ"), text("token_use")].into_iter().flatten();
+        if let Some(kind) = kinds.find(|kind| has_other_purpose(kind)) {
+            return Err(BadToken::Kind { found: quoted(Some(&kind.into())) });
         }
         let user = text(&self.user_claim).ok_or_else(|| bad_claim(&claims, &self.user_claim, "a name".to_owned()))?;
         check_principal_name(user).map_err(|why| BadToken::UserName { why })?;
+        let follows_rfc_9068 = header.typ.as_deref().is_some_and(|kind| kind.to_ascii_lowercase().ends_with("at+jwt"));
+        holder::check(&claims, &self.user_claim, follows_rfc_9068)?;
         Ok(VerifiedToken { user: user.to_owned(), login_duration: login_duration(&claims, now_ms)? })
     }
 
@@ -106,6 +113,17 @@ impl TokenRules {
             return Err(bad_claim(claims, &self.audience_claim, format!("one of {:?}", self.audiences)));
         }
         Ok(())
+    }
+}
+
+/// Whether a `typ` or `token_use` says that the token is no access token. Many issuers write `JWT` for all kinds.
+fn has_other_purpose(kind: &str) -> bool {
+    const OTHER_KINDS: [&str; 6] = ["id", "id_token", "serialized-id", "refresh", "offline", "logout"];
+    let kind = kind.to_ascii_lowercase();
+    match kind.strip_suffix("+jwt") {
+        // RFC 9068 has `at+jwt` and `application/at+jwt`. Okta puts its name before it.
+        Some(purpose) => purpose.rsplit(['/', '-']).next() != Some("at"),
+        None => OTHER_KINDS.contains(&&*kind),
     }
 }
 

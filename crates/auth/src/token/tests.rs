@@ -41,8 +41,10 @@ fn each_claim_is_required_with_its_type() {
         (json!({ "exp": NOW_S }), "expired 0 s ago"),
         (json!({ "nbf": NOW_S + 31 }), "valid only in 31 s"),
         (json!({ "nbf": "0" }), "expected a time"),
-        (json!({ "typ": "ID" }), "an ID token"),
-        (json!({ "token_use": "id" }), "an ID token"),
+        (json!({ "typ": "ID" }), r#"type is "ID", expected an access token"#),
+        (json!({ "typ": "Logout" }), "expected an access token"),
+        (json!({ "typ": "Bearer", "token_use": "access" }), "billing for 60 s"),
+        (json!({ "token_use": "id" }), "expected an access token"),
         (json!({ "sub": null }), "claim sub is missing"),
         (json!({ "sub": "*" }), "is reserved"),
         (json!({ "sub": "CN=root" }), "is reserved"),
@@ -51,6 +53,37 @@ fn each_claim_is_required_with_its_type() {
     ] {
         let verdict = verdict(&token(HEADER, &changes), &[jwk()]);
         assert!(verdict.contains(expected), "{changes:.100}: {verdict}");
+    }
+}
+
+#[test]
+fn a_token_names_only_the_one_to_whom_it_was_issued() {
+    let account = "service-account-billing";
+    for (user_claim, changes, is_accepted) in [
+        ("client_id", json!({ "auth_time": NOW_S }), true),
+        ("client_id", json!({ "sub": "7", "preferred_username": account, "sid": "1" }), true),
+        ("client_id", json!({ "sub": "7", "clientHost": "::1", "sid": "1" }), true),
+        ("client_id", json!({ "sub": "7", "auth_time": NOW_S }), false),
+        ("client_id", json!({ "sub": "7", "preferred_username": account, "amr": ["pwd"] }), false),
+        ("client_id", json!({ "sub": "7", "preferred_username": "ann" }), false),
+        ("client_id", json!({ "sub": "7", "preferred_username": "service-account-other" }), false),
+        ("azp", json!({ "sub": "7", "sid": "1" }), false),
+        ("sub", json!({ "auth_time": NOW_S, "email_verified": false }), true),
+        ("email", json!({ "email_verified": true }), true),
+        ("email", json!({ "email_verified": false }), false),
+        ("email", json!({ "email_verified": "false" }), false),
+    ] {
+        let token = token(HEADER, &changed(json!({ user_claim: "billing" }), &changes));
+        let rules = TokenRules { user_claim: user_claim.to_owned(), ..rules() };
+        let verdict = rules.verify(token.as_bytes(), &key_set(&[jwk()]), NOW_MS);
+        assert_eq!(verdict.is_ok(), is_accepted, "{user_claim} with {changes}: {verdict:?}");
+    }
+
+    let rules = TokenRules { user_claim: "client_id".to_owned(), ..rules() };
+    for (subject, is_accepted) in [("billing", true), ("billing@clients", true), ("customer-7", false)] {
+        let claims = json!({ "client_id": "billing", "sub": subject });
+        let token = token(r#"{"alg":"EdDSA","kid":"a","typ":"at+jwt"}"#, &claims);
+        assert_eq!(rules.verify(token.as_bytes(), &key_set(&[jwk()]), NOW_MS).is_ok(), is_accepted, "{subject}");
     }
 }
 
@@ -69,6 +102,8 @@ fn the_header_must_name_a_signing_key_and_its_algorithm() {
         (r#"{"alg":"HS256","kid":"a"}"#, vec![jwk(), secret.clone()], "algorithm is HS256"),
         (r#"{"alg":"ES256","kid":"a"}"#, vec![jwk()], "algorithm is ES256"),
         (r#"{"alg":"EdDSA","kid":"a","crit":["x"]}"#, vec![jwk()], "not a signed JWT"),
+        (r#"{"alg":"EdDSA","kid":"a","typ":"application/at+jwt"}"#, vec![jwk()], "billing"),
+        (r#"{"alg":"EdDSA","kid":"a","typ":"logout+jwt"}"#, vec![jwk()], "expected an access token"),
         (HEADER, vec![secret], "no signing key"),
         (HEADER, vec![key(json!({ "use": "enc" }))], "no signing key"),
         (HEADER, vec![key(json!({ "key_ops": ["encrypt"] }))], "no signing key"),

@@ -82,7 +82,7 @@ impl ErasureScheduler {
         } else if may_begin && !is_postponed {
             let obstacle = check_erasure_extents(&self.node).err();
             *self.status.erasure_obstacle.lock() = obstacle;
-            if obstacle.is_none() {
+            if obstacle.is_none() && compactor.has_swept() {
                 // The running pass holds records that may have been deleted since it read them.
                 compactor.reset();
                 self.commit(ErasureChange::Begin).await?;

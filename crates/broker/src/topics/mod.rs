@@ -181,8 +181,13 @@ impl Topic {
     ///
     /// # Errors
     /// [`Refusal::Fenced`] if the topic has a newer token, [`Refusal::Topic`], and those of [`Partition::produce`].
-    pub async fn set(&self, change: TopicChange) -> Result<TopicInfo, ProposeError> {
+    pub async fn set(&self, mut change: TopicChange) -> Result<TopicInfo, ProposeError> {
         change.check()?;
+        if change.ends_mirroring() {
+            let unconfirmed = |error: ReadError| ProposeError::Busy { reason: error.to_string() };
+            self.topics.confirm().await.map_err(unconfirmed)?;
+            change.keep_retention_of_copy(&self.settings().ok_or(Refusal::UnknownTopic)?);
+        }
         self.topics.change_topic(Command::SetTopic { topic: self.id(), change }).await
     }
 

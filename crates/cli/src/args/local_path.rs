@@ -24,12 +24,13 @@ pub fn absolute(given: &Path, expected: &str) -> Result<PathBuf, Failure> {
     }
 }
 
-/// A path from a setting, in which no shell has expanded anything. `None` if it is empty, or has a variable or another
-/// user's home. A path that exists as it is written stays so, because a node may have its data there.
+/// A path from a setting, in which no shell has expanded anything. `None` if it is empty, or has a variable, another
+/// user's home, or a line of TOML that a YAML file has joined to it. A path that exists as it is written stays so, because a node may have its data there.
 pub fn expand(text: &str) -> Option<PathBuf> {
     let path = Path::new(text);
     match path.strip_prefix("~") {
         _ if path.exists() => Some(path.to_owned()),
+        _ if text.contains(" = ") => None,
         Ok(in_home) => Some(std::env::home_dir()?.join(in_home)),
         Err(_) if text.is_empty() || text.starts_with(['~', '$']) || text.contains("${") => None,
         Err(_) => Some(path.to_owned()),

@@ -235,6 +235,8 @@ pub enum AclCommand {
     /// Grant access to a user or a certificate
     #[command(alias = "create")]
     Allow(acl::change::AllowArgs),
+    /// Deny access, whatever other ACLs and the policy file allow
+    Deny(acl::change::DenyArgs),
     /// Remove ACLs
     Remove(acl::change::RemoveArgs),
     /// List the ACLs that are stored in the cluster

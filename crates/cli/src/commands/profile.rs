@@ -1,7 +1,8 @@
 //! `seedlog profile`: creates, chooses, lists and deletes connection profiles.
 
-use crate::connect::Connection;
+use crate::connect::precedence::{PASSWORD, PROFILE, VARIABLES, exported_addr_excludes};
 use crate::connect::profiles::{NO_PROFILE, Profile, ProfileFile};
+use crate::connect::{ADDR, Connection};
 use crate::failure::{Exit, Failure};
 use crate::output::table::{or_dash, table};
 use crate::output::{self, Output};
@@ -15,8 +16,9 @@ pub enum ProfileCommand {
     /// Save the connection flags, or their variables, under a name
     #[command(after_help = "\
 A profile has the addresses, the user and the paths of files, but no password. It applies with --profile NAME, with
-SEEDLOG_PROFILE, or after `seedlog profile use NAME`. Flags and variables override it. The profiles are in
-~/.config/seedlog/profiles.toml, or under XDG_CONFIG_HOME.
+SEEDLOG_PROFILE, or after `seedlog profile use NAME`. Flags override it. With --profile, it overrides the variables.
+Without --profile, it applies only to its own addresses. The profiles are in ~/.config/seedlog/profiles.toml, or under
+XDG_CONFIG_HOME.
 
 Examples:
   seedlog profile create prod --addr log-1:8400,log-2:8400 --tls-ca ca.pem --user ann
@@ -65,10 +67,11 @@ pub fn run(command: ProfileCommand, format: Output) -> Exit {
         }
         ProfileCommand::Use { name } if name == NO_PROFILE => {
             file.current = None;
-            "commands now use no profile\n".to_owned()
+            let overridden = format!("{PROFILE} overrides this in the current shell; unset it\n");
+            format!("commands now use no profile\n{}", if names_other_profile(&name) { &overridden } else { "" })
         }
         ProfileCommand::Use { name } => {
-            let text = format!("commands now use the profile {name:?}: {}\n", file.get(&name)?.addr.join(","));
+            let text = choice_text(&name, file.get(&name)?);
             file.current = Some(name);
             text
         }
@@ -81,6 +84,22 @@ pub fn run(command: ProfileCommand, format: Output) -> Exit {
     };
     file.save()?;
     output::change(format, &as_json(&file), &text)
+}
+
+fn choice_text(name: &str, profile: &Profile) -> String {
+    let is_set = |variable: &&str| std::env::var_os(variable).is_some_and(|value| !value.is_empty());
+    let overriding = VARIABLES.into_iter().chain(profile.password_file.is_some().then_some(PASSWORD)).filter(is_set);
+    let overriding = overriding.filter(|&variable| variable != ADDR || exported_addr_excludes(&profile.addr));
+    let overriding = Vec::from_iter(overriding.chain(names_other_profile(name).then_some(PROFILE))).join(" ");
+    let chosen = format!("the profile {name:?}: {}", profile.addr.join(","));
+    if overriding.is_empty() {
+        return format!("commands now use {chosen}\n");
+    }
+    format!("chose {chosen}\nin the current shell, variables override it; to use it here, run: unset {overriding}\n")
+}
+
+fn names_other_profile(name: &str) -> bool {
+    std::env::var_os(PROFILE).is_some_and(|exported| exported != name)
 }
 
 /// The paths become absolute, so that the profile works in any directory.

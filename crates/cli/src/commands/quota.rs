@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 const DEFAULT_NAME: &str = "<default>";
 
 pub const LIST_HELP: &str = "\
-Rates are in bytes per second and node. With --output json, an empty name stands for the default.
+Rates are in bytes per second, for the whole cluster. With --output json, an empty name stands for the default.
 
 Examples:
   seedlog quota list
@@ -43,7 +43,7 @@ struct EntityArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("rates").required(true).multiple(true))]
 #[command(after_help = "\
-A client that exceeds its quota is slowed down, and gets no error. Each node counts the bytes of its own connections.
+A client that exceeds its quota is slowed down, and gets no error. A quota holds for the whole cluster.
 A rate that you leave out stays as it is, and 0 removes it.
 
 Examples:

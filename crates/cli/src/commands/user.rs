@@ -9,9 +9,9 @@ use crate::output::table::table;
 use crate::output::{self, Output, counted};
 use clap::Args;
 use rand::distr::{Alphanumeric, SampleString as _};
-use seedlog_client::{ApiError, Error, GetServersResponse, Outcome, User};
+use seedlog_client::{Acl, ApiError, CheckAccessRequest, Client, Error, GetServersResponse, Outcome, User};
 use seedlog_runtime::text::shell_word;
-use seedlog_state::access::{Principal, check_user_name};
+use seedlog_state::access::{CLUSTER_NAME, Operation, Principal, ResourceType, check_user_name};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -30,7 +30,7 @@ Examples:
 #[command(after_help = "\
 Generates a password and prints it once, with the settings for Kafka clients. The cluster stores only keys that are
 derived from it. The user can log in at every node that runs with --passwords, and has no permissions until you run
-`seedlog acl allow`.
+`seedlog acl allow`. If the nodes accept tokens and the name already has ACLs, the command asks first.
 
 Examples:
   seedlog user add billing
@@ -50,14 +50,18 @@ pub struct AddArgs {
     #[arg(long)]
     replace: bool,
 
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    yes: bool,
+
     #[command(flatten)]
     connection: Connection,
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Also deletes the user's ACLs, and disconnects its running clients on all nodes. Asks for confirmation; use --yes in
-scripts.
+Also deletes the user's ACLs, except those that deny, and disconnects its running clients on all nodes. Asks for
+confirmation; use --yes in scripts.
 
 Examples:
   seedlog user delete billing
@@ -85,6 +89,11 @@ pub async fn add(args: AddArgs, format: Output) -> Exit {
         return Err(Failure::usage("passwords need TLS: see --tls-ca (`seedlog dev --tls` starts a node with TLS)"));
     };
     let RespondingNode { addr, client, members } = connect::started_node(&args.connection, None).await?;
+    if !args.yes && belongs_to_token(&client, name).await.map_err(|error| Failure::call(&addr, error))? {
+        let what = format!("the name {name:?}, which has ACLs and may belong to an application with tokens");
+        let warning = "Tokens with this name are then refused, and the new password gets its permissions.";
+        confirm_action("take over", "changed", &what, warning)?;
+    }
     let password = if args.password_stdin {
         password::from_stdin().map_err(|why| Failure::usage(format!("--password-stdin: {why}")))?
     } else {
@@ -113,6 +122,23 @@ pub async fn add(args: AddArgs, format: Output) -> Exit {
     let json = json!({ "name": name, "password": generated, "java": java, "librdkafka": librdkafka });
     output::result(format, &json, &text)
         .map_err(|failure| Failure::new(format!("{failure}; the user exists now, and --replace sets a new password")))
+}
+
+/// Whether the node accepts tokens, and `name` has ACLs but no password.
+async fn belongs_to_token(client: &Client, name: &str) -> Result<bool, Error> {
+    let acls = match client.list_acls(Some(&Principal::User(name.to_owned()).to_string())).await {
+        Err(Error::Server(ApiError::SecurityDisabled)) => return Ok(false),
+        acls => acls?,
+    };
+    let Some(Acl { principal, .. }) = acls.into_iter().next() else { return Ok(false) };
+    if client.list_users().await?.iter().any(|user| user.name == name) {
+        return Ok(false);
+    }
+
+    // Only a node without an issuer can tell that a name belongs to nobody.
+    let (resource_type, operation) = (ResourceType::Cluster as i32, Operation::Describe as i32);
+    let request = CheckAccessRequest { principal, resource_type, resource_name: CLUSTER_NAME.to_owned(), operation };
+    Ok(!client.check_access(request).await?.is_unknown_user)
 }
 
 fn add_failure(addr: &str, error: Error) -> Failure {

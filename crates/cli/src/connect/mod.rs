@@ -2,6 +2,7 @@
 
 pub mod credentials;
 pub mod kafka_broker;
+pub mod precedence;
 pub mod profiles;
 pub mod survey;
 

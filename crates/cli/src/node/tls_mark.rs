@@ -35,7 +35,7 @@ pub async fn update(data_dir: &Path, has_tls: bool) {
     }
 }
 
-fn store(disk: &dyn Disk, data_dir: &Path, has_tls: bool) -> io::Result<()> {
+pub fn store(disk: &dyn Disk, data_dir: &Path, has_tls: bool) -> io::Result<()> {
     let path = data_dir.join(FILE_NAME);
     match (has_tls, disk.exists(&path)?) {
         (true, false) => drop(disk.open(&path, OpenMode::CreateNew)?),

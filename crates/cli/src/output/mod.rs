@@ -3,6 +3,7 @@
 // The lint keeps the log's files behind `runtime`, and does not concern stdout.
 #![allow(clippy::disallowed_types)]
 
+pub mod original_bytes;
 pub mod progress;
 pub mod question;
 pub mod table;

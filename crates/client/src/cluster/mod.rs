@@ -153,6 +153,11 @@ impl Cluster {
         self.call(CallKind::READ, |client| async move { client.list_group_pages(true).await }).await
     }
 
+    /// See [`Client::has_hidden_groups`].
+    pub async fn has_hidden_groups(&self) -> Result<bool, Error> {
+        self.call(CallKind::READ, |client| async move { client.has_hidden_groups().await }).await
+    }
+
     /// The members of a group, their partitions, the committed offsets and the lag.
     pub async fn describe_group(&self, group: &str) -> Result<Group, Error> {
         self.call(CallKind::READ, |client| async move { client.describe_group(group).await }).await
@@ -173,6 +178,11 @@ impl Cluster {
     pub async fn set_share_group(&self, request: &SetShareGroupRequest) -> Result<BTreeMap<String, String>, Error> {
         self.call(CallKind::IdempotentWrite, |client| async move { client.set_share_group(request.clone()).await })
             .await
+    }
+
+    /// See [`Client::compact_deleted`].
+    pub async fn compact_deleted(&self, end_index: u64) -> Result<seedlog_api::v1::CompactDeletedResponse, Error> {
+        self.call(CallKind::ReadAtLeader, |client| async move { client.compact_deleted(end_index).await }).await
     }
 
     /// Asks the cluster to erase the deleted records from all disks.

@@ -55,6 +55,7 @@ admin_without! {
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     replace_server(ReplaceServerRequest) -> ReplaceServerResponse;
     raise_feature_level(RaiseFeatureLevelRequest) -> RaiseFeatureLevelResponse;
+    compact_deleted(CompactDeletedRequest) -> CompactDeletedResponse;
     erase_deleted(EraseDeletedRequest) -> EraseDeletedResponse;
     get_erasure(GetErasureRequest) -> GetErasureResponse;
     set_erasure_delay(SetErasureDelayRequest) -> SetErasureDelayResponse;

@@ -6,8 +6,10 @@ mod cleanable;
 pub(crate) mod key_map;
 mod output;
 mod pass;
+mod tombstones;
 
 pub use aborted::AbortedStretch;
 pub use cleanable::CleanableRecords;
 pub use output::CompactionEntry;
 pub use pass::{CompactionPass, PassError, PassPlan};
+pub use tombstones::TombstoneScan;

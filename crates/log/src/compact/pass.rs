@@ -19,9 +19,9 @@ use std::ops::Range;
 
 /// The bounds for the number of bytes that one step reads.
 const STEP_BYTES_MIN: usize = 4 << 10;
-const STEP_BYTES_MAX: usize = 1 << 20;
+pub(super) const STEP_BYTES_MAX: usize = 1 << 20;
 /// The most rounds of the read in one step. A round visits one segment or extent.
-const STEP_ROUNDS_MAX: Threshold = Threshold::new(64, "short_steps", 8);
+pub(super) const STEP_ROUNDS_MAX: Threshold = Threshold::new(64, "short_steps", 8);
 
 /// What a pass may remove, and its limits.
 #[derive(Debug, Clone, Copy)]

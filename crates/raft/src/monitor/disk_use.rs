@@ -45,6 +45,11 @@ impl Monitor {
         self.node.disk_space().reserve_bytes()
     }
 
+    /// The size of all segments of this node's log.
+    pub fn log_bytes(&self) -> u64 {
+        self.node.log_reader().segment_sizes().sum()
+    }
+
     /// The bytes that relocation needs to move the oldest segment on a full disk.
     pub fn relocation_room_bytes(&self) -> u64 {
         self.node.disk_space().relocation_room_bytes()

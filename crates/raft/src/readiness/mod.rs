@@ -24,6 +24,7 @@ mod majority;
 pub(crate) mod restored;
 mod rules;
 
+use restored::RestoredLog;
 pub use rules::NotReadyReason;
 use rules::{LeaderContact, ReadinessInputs};
 
@@ -32,7 +33,7 @@ pub(crate) struct ReadinessFlags {
     /// The wait for the founders is over; see `founders.rs`.
     has_formed: AtomicBool,
     /// The content of the file `restored` when the node started.
-    restored_records: Option<u64>,
+    restored: Option<RestoredLog>,
     /// Wakes the callers of [`Monitor::out_of_service`](crate::Monitor::out_of_service).
     is_out_of_service: watch::Sender<bool>,
     /// Wakes the callers of [`Monitor::fallen_behind`].
@@ -50,10 +51,10 @@ pub(crate) struct ReadinessFlags {
 }
 
 impl ReadinessFlags {
-    pub fn new(was_member: bool, restored_records: Option<u64>) -> ReadinessFlags {
+    pub fn new(was_member: bool, restored: Option<RestoredLog>) -> ReadinessFlags {
         ReadinessFlags {
             has_formed: AtomicBool::new(false),
-            restored_records,
+            restored,
             is_out_of_service: watch::channel(false).0,
             has_fallen_behind: watch::channel(false).0,
             has_caught_up: AtomicBool::new(false),
@@ -186,8 +187,7 @@ impl Monitor {
         }
 
         // This is not one of the `ReadinessInputs`, because the check has an effect: it can end the wait permanently.
-        let missing = self.node.awaited_founders()?;
-        Some(NotReadyReason::AwaitingFounders { missing })
+        self.node.awaited_founders()
     }
 
     /// All reasons except the wait for the founders, during which the leader must promote learners.

@@ -64,6 +64,11 @@ pub enum NotReadyReason {
         missing.join(", ")
     )]
     AwaitingFounders { missing: Vec<String> },
+    #[error(
+        "the new cluster is waiting for {voters_min} voters, a majority of those of the old one; start the other nodes \
+         with empty data directories, or repeat the restore or recovery with --voters to accept fewer"
+    )]
+    AwaitingVoters { voters_min: usize },
 }
 
 impl NotReadyReason {

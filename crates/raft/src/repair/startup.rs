@@ -7,7 +7,7 @@
 use crate::error::StartError;
 use crate::peer::Peers;
 use crate::peer::addresses::peer_addresses;
-use crate::readiness::restored::RestoredFile;
+use crate::readiness::restored::{RestoredFile, RestoredLog};
 use crate::repair::collect::{EntryCollector, RepairProgress};
 use crate::repair::context::StartContext;
 use crate::repair::tail_lost::TailLostFile;
@@ -47,7 +47,7 @@ pub(crate) struct RecoveredStorage {
     /// Whether the 'tail lost' marker is set.
     pub is_tail_lost: bool,
     /// See [`RestoredFile::read`].
-    pub restored_records: Option<u64>,
+    pub restored: Option<RestoredLog>,
     /// How many entries the repair fetched. `None` if the log needed no repair.
     pub repaired: Option<usize>,
 }
@@ -95,14 +95,14 @@ impl LogOpener {
         let restored = self.restored.clone();
         let mut config = self.config.clone();
         blocking(move || {
-            let restored_records = restored.read()?;
+            let restored = restored.read()?;
             let voted = vote.read()?;
             let is_tail_lost = tail_lost.exists()?;
             // A node that has voted must have a log, even if it is empty.
             config.create &= voted.is_none() && !is_tail_lost;
             let opened = seedlog_log::open(disk, &dir, config)?;
             vote.check(voted.as_ref(), opened.recovered.last.map_or(0, |last| last.term))?;
-            Ok(RecoveredStorage { opened, vote: voted, is_tail_lost, restored_records, repaired: None })
+            Ok(RecoveredStorage { opened, vote: voted, is_tail_lost, restored, repaired: None })
         })
         .await
     }

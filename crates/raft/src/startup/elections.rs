@@ -4,6 +4,7 @@
 use crate::config::NodeConfig;
 use crate::error::StartError;
 use crate::peer::Peers;
+use crate::readiness::restored::RestoredLog;
 use crate::repair::tail_lost::TailLostFile;
 use crate::storage::state_machine::Raft;
 use crate::types::{Membership, Peer, TypeConfig, Vote};
@@ -17,7 +18,7 @@ pub(super) struct StoredRaftState {
     pub vote: Option<Vote>,
     pub last: Option<EntryId>,
     pub is_tail_lost: bool,
-    pub restored_records: Option<u64>,
+    pub restored: Option<RestoredLog>,
 }
 
 impl StoredRaftState {

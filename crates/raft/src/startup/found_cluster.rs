@@ -1,9 +1,9 @@
 //! Creates a new single-voter cluster from an existing log, after restoring a backup or when recovering from one
 //! surviving node. This works on the files directly, before the node starts.
 
-use crate::readiness::restored::RestoredFile;
+use crate::readiness::restored::{RestoredFile, RestoredLog};
 use crate::storage::vote::{SaveVoteError, VoteFile};
-use crate::types::{Membership, Peer, Vote, encode_membership};
+use crate::types::{Membership, Peer, Vote, decode_membership, encode_membership};
 use rand::Rng as _;
 use seedlog_log::{Config, Identity, OpenError, WriteError, change_owner};
 use seedlog_runtime::disk::Disk;
@@ -28,6 +28,7 @@ pub enum FoundClusterError {
 
 /// Makes `founder` the owner of the log in `dir`, and the first and only voter of a new cluster. All entries stay, and
 /// all of them are committed from now on. `name` and `rpc_addr` are those of the founder in the membership.
+/// Writes wait for a majority of `voters`, by default as many as the old cluster had. Returns this number.
 ///
 /// The log may come from any node or a backup. A membership entry in a new term follows its last entry, so that Raft
 /// forgets the voters of the old cluster. The vote and the 'tail lost' marker of the old node are dropped: they are
@@ -44,7 +45,8 @@ pub fn found_cluster(
     founder: Identity,
     name: &str,
     rpc_addr: &str,
-) -> Result<(), FoundClusterError> {
+    voters: Option<u32>,
+) -> Result<u32, FoundClusterError> {
     change_owner(&**disk, dir, founder)?;
     for old in ["vote", "tail_lost"].map(|name| dir.join(name)) {
         disk.remove_if_exists(&old).map_err(|error| OpenError::Io { what: "remove", path: old, error })?;
@@ -60,7 +62,11 @@ pub fn found_cluster(
     log.write(log.trim_missing_records_entry().as_slice())?;
     log.sync()?;
 
-    RestoredFile::new(disk.clone(), dir).write(log.state().appended_records)?;
+    // The old cluster may itself be a restored one that still waits.
+    let restored = RestoredFile::new(disk.clone(), dir);
+    let awaited_voters = restored.read()?.map_or(1, |earlier| earlier.voters);
+    let voters = voters.unwrap_or(voter_count(log.membership()).max(awaited_voters));
+    restored.write(RestoredLog { records: log.state().appended_records, voters })?;
 
     let last = log.last();
     let id = EntryId { term: last.map_or(0, |last| last.term) + 1, index: last.map_or(0, |last| last.index + 1) };
@@ -76,7 +82,13 @@ pub fn found_cluster(
     log.sync()?;
     // The only voter has synced all entries.
     log.set_committed(id.index + entries.len() as u64 - 1);
-    Ok(log.seal()?)
+    log.seal()?;
+    Ok(voters)
+}
+
+/// The number of voters in the payload of a membership entry, and at least 1.
+pub fn voter_count(membership: &[u8]) -> u32 {
+    decode_membership(membership).map_or(1, |decoded| decoded.voter_ids().count().max(1) as u32)
 }
 
 /// The entries after `last` that remove the members of all groups. A running member has its position in the old

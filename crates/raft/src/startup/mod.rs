@@ -76,9 +76,9 @@ impl Node {
         context.addresses.set(config.node_id, &config.rpc_addr);
 
         let opener = log_opener(disk.clone(), &raft_dir, &config, context);
-        let RecoveredStorage { opened, vote, is_tail_lost, restored_records, repaired } = opener.open().await?;
+        let RecoveredStorage { opened, vote, is_tail_lost, restored, repaired } = opener.open().await?;
         report_recovery(&opened);
-        let mut stored = StoredRaftState { vote, last: opened.recovered.last, is_tail_lost, restored_records };
+        let mut stored = StoredRaftState { vote, last: opened.recovered.last, is_tail_lost, restored };
         let sync_latency = SyncLatency::measure(disk.clone(), &raft_dir, config.heartbeat).await;
 
         let stop = opener.context.stop.clone();
@@ -119,8 +119,8 @@ impl Node {
 
         node.spawn_until_stopped("purge", move |node| purge::run(node, snapshot.clone()));
         spawn_tasks(&node);
-        // A start without founders, such as for a look at the records, leaves the wait to a later start.
-        if restored_records.is_some() && node.config().founders.len() > 1 {
+        // A start that waits for nobody, such as for a look at the records, leaves the wait to a later start.
+        if restored.is_some() && node.founding_voters_min() > 1 {
             let file = opener.restored.clone();
             node.spawn_until_stopped("founders", move |node| founders::remove_when_formed(node, file.clone()));
         }
@@ -198,7 +198,7 @@ fn new_raft_group(
         freed: watch::channel(0).0,
         proposer: Proposer::new(config, opener.peers.clone(), server_metrics),
         membership: MembershipState::new(stored.is_empty() && !config.bootstrap),
-        readiness: ReadinessFlags::new(opener.context.was_member, stored.restored_records),
+        readiness: ReadinessFlags::new(opener.context.was_member, stored.restored),
         tail_lost: TailLostMarker::new(opener.tail_lost.clone(), stored.is_tail_lost),
         startup_repaired_entries: repaired,
         process,

@@ -10,15 +10,17 @@ use seedlog_api::v1::{
 };
 use seedlog_api::{ApiError, check_topic_name};
 use seedlog_auth::{Identity, Permission, object_of};
-use seedlog_state::access::{AccessChange, Binding, Operation, Principal, ResourceType};
+use seedlog_state::access::{AccessChange, Binding, Effect, Operation, Principal, ResourceType};
 use std::collections::BTreeSet;
 
 pub async fn create_acls(service: &Service, request: CreateAclsRequest) -> Result<CreateAclsResponse, ApiError> {
     change_access(service, |access, changes| {
         check_bindings_apply(service)?;
-        let new = bindings_of(&request.acls)?.into_iter().filter(|binding| !access.has_binding(binding));
-        changes.extend(new.map(AccessChange::AddBinding));
-        Ok(CreateAclsResponse {})
+        for (effect, acls) in [(Effect::Deny, &request.denials), (Effect::Allow, &request.acls)] {
+            let new = bindings_of(acls)?.into_iter().filter(|binding| !access.bindings(effect).contains(binding));
+            changes.extend(new.map(|binding| AccessChange::add(effect, binding)));
+        }
+        Ok(CreateAclsResponse { denial_count: request.denials.len() as u32 })
     })
     .await
 }
@@ -26,43 +28,47 @@ pub async fn create_acls(service: &Service, request: CreateAclsRequest) -> Resul
 pub async fn list_acls(service: &Service, request: ListAclsRequest) -> Result<ListAclsResponse, ApiError> {
     required_acl(service)?;
     let access = read_access(service, Permission::DESCRIBE_ACCESS).await?;
-    let acls = match &*request.principal {
-        "" => access.bindings().map(acl_message).collect(),
-        principal => access.bindings_of(&principal.parse().map_err(malformed)?).map(acl_message).collect(),
-    };
-    Ok(ListAclsResponse { acls })
+    let principal =
+        (!request.principal.is_empty()).then(|| request.principal.parse()).transpose().map_err(malformed)?;
+    let [denials, acls] = Effect::ALL.map(|effect| match &principal {
+        None => access.bindings(effect).iter().map(acl_message).collect(),
+        Some(principal) => access.bindings(effect).of_principal(principal).map(acl_message).collect(),
+    });
+    Ok(ListAclsResponse { acls, denials })
 }
 
 pub async fn delete_acls(service: &Service, request: DeleteAclsRequest) -> Result<DeleteAclsResponse, ApiError> {
     change_access(service, |access, changes| {
-        let mut existing = bindings_of(&request.acls)?;
-        existing.retain(|binding| access.has_binding(binding));
-        let deleted = existing.iter().map(acl_message).collect();
-        changes.extend(existing.into_iter().map(AccessChange::RemoveBinding));
-        Ok(DeleteAclsResponse { deleted })
+        let mut delete = |effect, acls| {
+            let mut existing = bindings_of(acls)?;
+            existing.retain(|binding| access.bindings(effect).contains(binding));
+            changes.extend(existing.iter().map(|binding| AccessChange::remove(effect, binding.clone())));
+            Ok::<_, ApiError>(existing.iter().map(acl_message).collect())
+        };
+        let deleted = delete(Effect::Allow, &request.acls)?;
+        Ok(DeleteAclsResponse { deleted, deleted_denials: delete(Effect::Deny, &request.denials)? })
     })
     .await
 }
 
-/// Reports whether a principal may perform an operation, and which bindings or policy rule allow it.
+/// Reports whether a principal may perform an operation, and which bindings or policy rule decide it.
 pub async fn check_access(service: &Service, request: CheckAccessRequest) -> Result<CheckAccessResponse, ApiError> {
     let acl = required_acl(service)?;
     let access = read_access(service, Permission::DESCRIBE_ACCESS).await?;
     let AccessQuery { identity, permission, object } = AccessQuery::of(&request).map_err(malformed)?;
 
     let mut acls = Vec::new();
-    // Bindings have no effect if the access control model has deny rules.
+    // No binding allows anything if the access control model has deny rules.
     if !acl.can_deny() {
-        for principal in [identity.principal(), Principal::Everyone] {
-            acls.extend(permission.grants(&principal, &object, &access).into_iter().map(acl_message));
-        }
+        acls.extend(permission.grants(&identity, &object, &access).into_iter().map(acl_message));
     }
+    let denials = acl.denials(&identity, permission, &object, &access).into_iter().map(acl_message).collect();
     let allowed = acl.decide(&identity, permission, &object, &access).is_allowed();
     // Only the issuer knows the users with tokens.
     let is_unknown_user =
         service.issuer().is_none() && identity.user_name().is_some_and(|name| access.user(name).is_none());
     let policy_rule = acl.allowing_line(&identity, permission, &object).unwrap_or_default();
-    Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user })
+    Ok(CheckAccessResponse { allowed, acls, policy_rule, is_unknown_user, denials })
 }
 
 /// A parsed `CheckAccess` request: does `identity` have `permission` for `object`?

@@ -99,6 +99,12 @@ fn audit(service: &Service, change: &AccessChange, outcome: &str) {
         AccessChange::RemoveBinding(binding) => {
             tracing::info!(target: "audit", subject, %address, acl = binding.to_string(), outcome, "ACL removed");
         }
+        AccessChange::AddDenial(binding) => {
+            tracing::info!(target: "audit", subject, %address, acl = binding.to_string(), outcome, "DENY ACL added");
+        }
+        AccessChange::RemoveDenial(binding) => {
+            tracing::info!(target: "audit", subject, %address, acl = binding.to_string(), outcome, "DENY ACL removed");
+        }
     }
 }
 

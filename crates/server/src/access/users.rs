@@ -11,7 +11,7 @@ use seedlog_api::v1::{
 };
 use seedlog_auth::{Password, Permission, scram};
 use seedlog_runtime::{blocking, rng};
-use seedlog_state::access::{AccessChange, Credential, Credentials, Mechanism, Principal, check_user_name};
+use seedlog_state::access::{AccessChange, Credential, Credentials, Effect, Mechanism, Principal, check_user_name};
 
 /// Creates a user. The password of an existing user is changed only if the request sets `replace`.
 pub async fn set_user(service: &Service, request: SetUserRequest) -> Result<SetUserResponse, ApiError> {
@@ -65,14 +65,16 @@ pub async fn list_users(
     Ok(ListUsersResponse { users: users.collect() })
 }
 
-/// Deletes a user together with its ACL bindings, so that a later user of the same name does not inherit them.
+/// Deletes a user together with the bindings that allow it something, so that a later user of the same name does not
+/// inherit them. Those that deny stay, because a token may carry this name.
 pub async fn delete_user(service: &Service, request: DeleteUserRequest) -> Result<DeleteUserResponse, ApiError> {
     let name = request.name;
     change_access(service, |access, changes| {
         check_user_name(&name).map_err(malformed)?;
         let credentials = access.user(&name).ok_or_else(|| ApiError::UnknownUser { name: name.clone() })?;
         let principal = Principal::User(name.clone());
-        changes.extend(access.bindings_of(&principal).cloned().map(AccessChange::RemoveBinding));
+        changes
+            .extend(access.bindings(Effect::Allow).of_principal(&principal).cloned().map(AccessChange::RemoveBinding));
         let deleted_acls = changes.len() as u32;
 
         for credential in credentials.iter() {

@@ -2,6 +2,7 @@
 //! shows them.
 
 use super::program::finding;
+use crate::service::Service;
 use seedlog_api::v1::{Certainty, Finding};
 use seedlog_raft::{Monitor, NotReadyReason, SyncLatency};
 use seedlog_runtime::supervisor::panic_counts;
@@ -70,6 +71,14 @@ pub(crate) fn problems(node: &Monitor) -> Vec<String> {
     full.into_iter().chain(expired).chain(others).collect()
 }
 
+/// A finding if a replacement for this node, with the same settings and an empty disk, could found a second cluster.
+pub(crate) fn second_cluster_hazard(service: &Service) -> Option<Finding> {
+    let what = "if it loses its disk, its settings let it found a second cluster";
+    let advice = "put the other nodes into its start-join-addrs, and restart it";
+    let is_hazard = service.monitor().status().members.len() > 1 && service.gossip_view().would_found_alone;
+    is_hazard.then(|| finding("MAY_FOUND_SECOND_CLUSTER", Certainty::Certain, what.to_owned(), advice))
+}
+
 fn not_ready_finding(why: &NotReadyReason) -> Finding {
     let (certainty, advice) = match why {
         NotReadyReason::Removed { .. } => (Certainty::Certain, "stop the node, or take it back as described"),
@@ -94,7 +103,7 @@ fn not_ready_finding(why: &NotReadyReason) -> Finding {
         NotReadyReason::NotVotingYet => {
             (Certainty::Possible, "if this persists, check the node's lag and its gossip port")
         }
-        NotReadyReason::AwaitingFounders { .. } => {
+        NotReadyReason::AwaitingFounders { .. } | NotReadyReason::AwaitingVoters { .. } => {
             (Certainty::Possible, "if this persists, check that these nodes are running")
         }
         NotReadyReason::NoLeader | NotReadyReason::Connecting | NotReadyReason::CatchingUp => {

@@ -4,6 +4,7 @@
 pub(crate) mod activity;
 pub(crate) mod backup_reports;
 pub(crate) mod compaction;
+pub(crate) mod disk_size;
 pub(crate) mod erasure;
 pub(crate) mod findings;
 pub(crate) mod group_findings;

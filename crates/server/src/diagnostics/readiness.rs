@@ -25,7 +25,7 @@ pub fn unready_reasons(service: &Service) -> Vec<&'static str> {
         NotReadyReason::Connecting => "CONNECTING",
         NotReadyReason::CatchingUp => "CATCHING_UP",
         NotReadyReason::NotVotingYet => "NOT_VOTING_YET",
-        NotReadyReason::AwaitingFounders { .. } => "AWAITING_FOUNDERS",
+        NotReadyReason::AwaitingFounders { .. } | NotReadyReason::AwaitingVoters { .. } => "AWAITING_FOUNDERS",
     });
     stops.into_iter().filter(|(_, holds)| *holds).map(|(reason, _)| reason).chain(unready).collect()
 }

@@ -50,7 +50,9 @@ fn admit_peer(acl: Option<&Acl>, caller: &Caller) -> Result<CallerRank, Status> 
     if acl.allows(&who, Action::Peer, CLUSTER) {
         return Ok(CallerRank::Node);
     }
-    Err(Status::permission_denied(acl.refuse(&who, Permission::PEER, CLUSTER, address_of(caller)).to_string()))
+    // No binding has a say in this.
+    let refused = acl.refuse(&who, Permission::PEER, CLUSTER, &Default::default(), address_of(caller));
+    Err(Status::permission_denied(refused.to_string()))
 }
 
 /// Admits a client's call of the gRPC method at `path`, and returns the rank for its connection.

@@ -347,6 +347,10 @@ impl Admin for GrpcHandler {
         self.unary_with_hint(Method::RaiseFeatureLevel, request, native::admin::raise_feature_level).await
     }
 
+    async fn compact_deleted(&self, request: Request<CompactDeletedRequest>) -> Reply<CompactDeletedResponse> {
+        self.unary_with_hint(Method::CompactDeleted, request, native::erasure::compact_deleted).await
+    }
+
     async fn erase_deleted(&self, request: Request<EraseDeletedRequest>) -> Reply<EraseDeletedResponse> {
         self.unary_with_hint(Method::EraseDeleted, request, native::erasure::erase_deleted).await
     }

@@ -122,7 +122,8 @@ impl GuardedBroker {
                 return Err(stale_state_error());
             }
             if !verdict.is_allowed {
-                let refused = acl.refuse(&verdict.who, permission, object, address_of(caller));
+                let access = self.broker.access().applied();
+                let refused = acl.refuse(&verdict.who, permission, object, &access, address_of(caller));
                 return Err(ApiError::PermissionDenied { what: refused.to_string() });
             }
         }

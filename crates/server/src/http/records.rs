@@ -90,6 +90,8 @@ struct HeaderIn {
     value: Optional<String>,
     #[serde(default)]
     value_text: Optional<String>,
+    #[serde(default)]
+    is_null: bool,
 }
 
 #[derive(Serialize)]
@@ -143,6 +145,8 @@ struct HeaderOut {
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_text: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_null: bool,
 }
 
 fn is_zero(kind: &u32) -> bool {
@@ -181,9 +185,9 @@ impl RecordOut {
         let as_text = as_text && !has_many_control_chars(&record);
         let value = EncodedField::new(&record.value, as_text);
         let key = record.key.map(|key| EncodedField::new(&key, as_text)).unwrap_or_default();
-        let header = |Header { name, value }| {
+        let header = |Header { name, value, is_null }| {
             let value = EncodedField::new(&value, as_text);
-            HeaderOut { name, value: value.base64, value_text: value.text }
+            HeaderOut { name, value: value.base64, value_text: value.text, is_null }
         };
 
         RecordOut {
@@ -343,7 +347,7 @@ fn decode_record(given: RecordIn, path: impl Fn() -> String) -> Result<Record, B
         let Some(value) = decode_field(header.value.0, header.value_text.0, &path, "value")? else {
             return Err(missing(path()));
         };
-        headers.push(Header { name: header.name, value });
+        headers.push(Header { name: header.name, value, is_null: header.is_null });
     }
 
     Ok(Record {
@@ -384,7 +388,7 @@ mod tests {
 
     #[test]
     fn all_fields_of_a_produce_request_are_parsed() {
-        let header = Header { name: "n".into(), value: "v".into() };
+        let header = Header::new("n", "v");
         let first = Record {
             value: "hi".into(),
             key: Some("k".into()),

@@ -11,7 +11,7 @@ use seedlog_kafka::messages::{
     DeleteAclsRequest, DeleteAclsResponse, DeletedAcl, DeletedAcls, DescribeAclsResponse, PATTERN_LITERAL,
     PATTERN_MATCH, PATTERN_PREFIXED, PERMISSION_ALLOW, PERMISSION_DENY, ResourceAcls,
 };
-use seedlog_state::access::{Access, AccessChange, BINDINGS_MAX, Binding, Operation, ResourceType};
+use seedlog_state::access::{Access, AccessChange, BINDINGS_MAX, Binding, Effect, Operation, ResourceType};
 use std::collections::BTreeSet;
 
 const ALL_HOSTS: &str = "*";
@@ -41,14 +41,20 @@ async fn find_bindings(handler: &Handler, filter: &AclFilter) -> Result<Vec<AclB
     Ok(matching_bindings(&access, filter)?.into_iter().map(to_kafka_binding).collect())
 }
 
-/// Adds all valid bindings of the request in one atomic change. Each invalid binding gets its own error.
+/// Adds the bindings of the request in one atomic change. Each invalid binding gets its own error. It may have been meant
+/// to limit those that allow, so they fail with it.
 pub async fn create(handler: &Handler, request: CreateAclsRequest) -> CreateAclsResponse {
     let service = &handler.service;
-    let parsed: Vec<_> = request.bindings.into_iter().map(|binding| parse_binding(binding).map_err(invalid)).collect();
+    let mut parsed = Vec::from_iter(request.bindings.into_iter().map(|it| parse_binding(it).map_err(invalid)));
+    if parsed.iter().any(Result::is_err) {
+        for grant in parsed.iter_mut().filter(|it| matches!(it, Ok((Effect::Allow, _)))) {
+            *grant = Err(invalid("another ACL of the request is invalid, so none that allows was stored".to_owned()));
+        }
+    }
     let created = change_access(service, |access, changes| {
         check_bindings_apply(service)?;
-        let new = parsed.iter().flatten().filter(|binding| !access.has_binding(binding));
-        changes.extend(new.cloned().map(AccessChange::AddBinding));
+        let new = parsed.iter().flatten().filter(|(effect, binding)| !access.bindings(*effect).contains(binding));
+        changes.extend(new.map(|(effect, binding)| AccessChange::add(*effect, binding.clone())));
         Ok(())
     });
 
@@ -71,7 +77,8 @@ pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> Delete
             }
             by_filter.push(found.map(|bindings| Vec::from_iter(bindings.into_iter().map(to_kafka_binding))));
         }
-        changes.extend(BTreeSet::from_iter(matches).into_iter().cloned().map(AccessChange::RemoveBinding));
+        let matches = BTreeSet::from_iter(matches).into_iter();
+        changes.extend(matches.map(|(effect, binding)| AccessChange::remove(effect, binding.clone())));
         Ok(by_filter)
     });
     let by_filter = deleted.await.unwrap_or_else(|error| vec![Err(error.into()); request.filters.len()]);
@@ -86,15 +93,15 @@ pub async fn delete(handler: &mut Handler, request: DeleteAclsRequest) -> Delete
 }
 
 /// The bindings that the filter selects, by the rules of Kafka's `AclBindingFilter`.
-fn matching_bindings<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<&'a Binding>, KafkaError> {
+fn matching_bindings<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<(Effect, &'a Binding)>, KafkaError> {
     check_filter(filter)?;
-    // seedlog stores neither DENY bindings nor bindings for a single host.
-    if filter.permission_type == PERMISSION_DENY || filter.host.as_ref().is_some_and(|host| host != ALL_HOSTS) {
+    // seedlog stores no bindings for a single host.
+    if filter.host.as_ref().is_some_and(|host| host != ALL_HOSTS) {
         return Ok(Vec::new());
     }
 
+    let selects = |wanted, value| wanted == ACL_ANY || wanted == value;
     let is_selected = |binding: &&Binding| {
-        let selects = |wanted, value| wanted == ACL_ANY || wanted == value;
         let name = filter.name.as_deref();
         let has_pattern = match filter.pattern_type {
             PATTERN_MATCH => name.is_none_or(|name| binding.covers(name)),
@@ -104,11 +111,16 @@ fn matching_bindings<'a>(access: &'a Access, filter: &AclFilter) -> Result<Vec<&
             && selects(filter.resource_type, binding.resource_type as i8)
             && selects(filter.operation, binding.operation as i8)
     };
-    Ok(match filter.principal.as_deref().map(str::parse) {
-        None => access.bindings().filter(is_selected).collect(),
-        Some(Ok(principal)) => access.bindings_of(&principal).filter(is_selected).collect(),
-        Some(Err(_)) => Vec::new(),
-    })
+    let mut found = Vec::new();
+    for effect in Effect::ALL.into_iter().filter(|effect| selects(filter.permission_type, *effect as i8)) {
+        let (bindings, with_effect) = (access.bindings(effect), |binding| (effect, binding));
+        match filter.principal.as_deref().map(str::parse) {
+            None => found.extend(bindings.iter().filter(is_selected).map(with_effect)),
+            Some(Ok(principal)) => found.extend(bindings.of_principal(&principal).filter(is_selected).map(with_effect)),
+            Some(Err(_)) => {}
+        }
+    }
+    Ok(found)
 }
 
 /// Checks that each field of the filter has a value that Kafka defines. This includes resource types and operations
@@ -127,12 +139,12 @@ fn check_filter(filter: &AclFilter) -> Result<(), KafkaError> {
     Ok(())
 }
 
-fn parse_binding(AclBinding { resource, entry }: AclBinding) -> Result<Binding, String> {
-    match entry.permission_type {
-        PERMISSION_ALLOW => {}
-        PERMISSION_DENY => return Err("seedlog has no DENY ACLs: everything that no ACL allows is denied".to_owned()),
-        other => return Err(format!("the permission type is {other}, expected {PERMISSION_ALLOW} (ALLOW)")),
-    }
+fn parse_binding(AclBinding { resource, entry }: AclBinding) -> Result<(Effect, Binding), String> {
+    let effect = match entry.permission_type {
+        PERMISSION_ALLOW => Effect::Allow,
+        PERMISSION_DENY => Effect::Deny,
+        other => return Err(format!("the permission type is {other}, expected 2 (DENY) or 3 (ALLOW)")),
+    };
     if entry.host != ALL_HOSTS {
         return Err(format!(
             "the host is \"{:.64}\", expected \"*\": seedlog has no ACLs for single hosts",
@@ -153,10 +165,10 @@ fn parse_binding(AclBinding { resource, entry }: AclBinding) -> Result<Binding, 
         operation: Operation::with_number(entry.operation.into())?,
     };
     binding.check()?;
-    Ok(binding)
+    Ok((effect, binding))
 }
 
-fn to_kafka_binding(binding: &Binding) -> AclBinding {
+fn to_kafka_binding((effect, binding): (Effect, &Binding)) -> AclBinding {
     AclBinding {
         resource: AclResource {
             resource_type: binding.resource_type as i8,
@@ -167,7 +179,7 @@ fn to_kafka_binding(binding: &Binding) -> AclBinding {
             principal: binding.principal.to_string(),
             host: ALL_HOSTS.to_owned(),
             operation: binding.operation as i8,
-            permission_type: PERMISSION_ALLOW,
+            permission_type: effect as i8,
         },
     }
 }

@@ -1,7 +1,8 @@
 //! `Diagnose` and `SetLogLevels` in `log.v1.AdminService`.
 
+use crate::diagnostics::disk_size::too_small_disk;
 use crate::diagnostics::erasure::overdue_erasure;
-use crate::diagnostics::findings::findings;
+use crate::diagnostics::findings::{findings, second_cluster_hazard};
 use crate::diagnostics::held_back::held_back;
 use crate::diagnostics::program::finding;
 use crate::diagnostics::{Diagnostics, compaction, group_findings, tier};
@@ -50,6 +51,8 @@ pub async fn diagnose(
     let mut response = DiagnoseResponse { findings: findings(service.monitor()), ..DiagnoseResponse::default() };
     response.findings.extend(held_back(service).map(held_back_finding));
     response.findings.extend(overdue_erasure(service));
+    response.findings.extend(second_cluster_hazard(service));
+    response.findings.extend(too_small_disk(service.monitor()));
     response.findings.extend(tier::findings(service));
     if let Some(issuer) = service.issuer() {
         response.findings.extend(issuer.check().await.err().map(issuer_finding));

@@ -5,15 +5,41 @@ use crate::error::malformed;
 use crate::service::Service;
 use seedlog_api::ApiError;
 use seedlog_api::v1::{
-    EraseDeletedRequest, EraseDeletedResponse, GetErasureRequest, GetErasureResponse, SetErasureDelayRequest,
-    SetErasureDelayResponse, UnerasedMember,
+    CompactDeletedRequest, CompactDeletedResponse, EraseDeletedRequest, EraseDeletedResponse, GetErasureRequest,
+    GetErasureResponse, SetErasureDelayRequest, SetErasureDelayResponse, SparedTopic, UnerasedMember,
 };
-use seedlog_broker::check_erasure_extents;
+use seedlog_broker::{SparedValueCause, check_erasure_extents, has_dirty_records};
 use seedlog_raft::Node;
 use seedlog_state::cleaner::ErasureChange;
 use seedlog_state::{Command, FeatureLevel};
 
 const DELAY_MS_MIN: u64 = 1000;
+
+pub async fn compact_deleted(
+    service: &Service,
+    request: CompactDeletedRequest,
+) -> Result<CompactDeletedResponse, ApiError> {
+    let node = open_erasures(service).await?;
+    let (state, applied_end) = {
+        let applied = node.applied();
+        (applied.state.clone(), applied.next_index())
+    };
+    let end_index = if request.end_index == 0 { applied_end } else { request.end_index.min(applied_end) };
+    if !has_dirty_records(&state) {
+        return Ok(CompactDeletedResponse { end_index, is_done: true, ..CompactDeletedResponse::default() });
+    }
+
+    node.monitor().leads().ok_or(ApiError::NoLeader)?;
+    let sweep = service.broker_status().request_sweep(end_index);
+    let is_done = sweep.swept_end >= end_index;
+    let spared = |(name, cause): (String, SparedValueCause)| {
+        let name = if service.may_see_topic(&name) { name } else { String::new() };
+        SparedTopic { name, cause: cause.to_string() }
+    };
+    let spared_topics = sweep.spared.into_iter().filter(|_| is_done).map(spared).collect();
+    let obstacle = erasure_obstacle(service).unwrap_or_default();
+    Ok(CompactDeletedResponse { end_index, is_done, steps: sweep.steps, spared_topics, obstacle })
+}
 
 pub async fn erase_deleted(service: &Service, _: EraseDeletedRequest) -> Result<EraseDeletedResponse, ApiError> {
     let node = open_erasures(service).await?;

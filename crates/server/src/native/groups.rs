@@ -162,6 +162,7 @@ pub async fn list_groups(
     let settings = service.monitor().state().queue_settings;
     let mut names: BTreeSet<&str> = groups.iter().map(|(name, _)| name).collect();
     names.extend(settings.names().filter(|_| request.include_settings));
+    list.has_hidden_groups = request.after.is_empty() && names.iter().any(|name| !service.may_see_group(name));
     for name in names.into_iter().filter(|name| *name > &*request.after && service.may_see_group(name)) {
         list.has_more = bytes > LIST_PAGE_BYTES.get();
         if list.has_more {

@@ -276,7 +276,7 @@ mod tests {
 
     #[tokio::test]
     async fn key_and_headers_count_too() {
-        let headers = vec![Header { name: "n".repeat(1 << 19), value: vec![0; 1 << 18].into() }];
+        let headers = vec![Header::new("n".repeat(1 << 19), vec![0; 1 << 18])];
         let large =
             Record { value: vec![0; 1 << 17].into(), key: Some(vec![0; 1 << 17].into()), headers, ..Record::default() };
         assert_eq!(seedlog_api::record_bytes(&large), 1 << 20);

@@ -1,5 +1,6 @@
 //! `log.v1.Log.GetServers`: the members of the cluster, and the other nodes that gossip knows.
 
+use crate::diagnostics::disk_size::too_small_disk;
 use crate::diagnostics::erasure::overdue_erasure;
 use crate::diagnostics::held_back::held_back;
 use crate::diagnostics::{Diagnostics, compaction, findings};
@@ -60,7 +61,10 @@ pub fn known_servers(service: &Service, diagnostics: &Diagnostics) -> GetServers
             server.problems.extend(compaction.into_iter().map(|finding| finding.what));
             server.problems.extend(overdue_erasure(service).map(|it| format!("{}: {}", it.what, it.advice)));
             let tier = crate::diagnostics::tier::findings(service);
-            server.problems.extend(tier.into_iter().map(|it| format!("{}; {}", it.what, it.advice)));
+            let disk =
+                too_small_disk(service.monitor()).filter(|it| it.certainty() == seedlog_api::v1::Certainty::Certain);
+            let with_advice = tier.into_iter().chain(disk).chain(findings::second_cluster_hazard(service));
+            server.problems.extend(with_advice.map(|it| format!("{}; {}", it.what, it.advice)));
             server.held_back = held_back(service);
             let may_see = |user: &_| service.may_see_limit_user(user);
             server.limit_warnings = service.usage().limit_warnings.current(

@@ -10,13 +10,10 @@ use seedlog_runtime::ids::NodeId;
 use std::ops::Range;
 
 impl Service {
-    /// Translates the error of a proposal. `topic` is the name of the topic or group for the error message. A full disk
-    /// is logged only once, until records are accepted again.
+    /// Translates the error of a proposal. `topic` is the name of the topic or group for the error message.
     pub(crate) fn propose_error(&self, error: ProposeError, topic: &str) -> ApiError {
-        if let ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error
-            && self.note_disk_is_full()
-        {
-            tracing::warn!(wanted_bytes, free_bytes, reserve_bytes, "the disk is full, so new records are refused");
+        if let ProposeError::DiskFull { wanted_bytes, free_bytes, reserve_bytes } = error {
+            self.disk_full_log().note_full(wanted_bytes, free_bytes, reserve_bytes);
         }
         if let ProposeError::Refused(refusal) = error
             && refusal.is_producer_limit()

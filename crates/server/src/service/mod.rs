@@ -6,6 +6,7 @@
 
 mod auto_create;
 mod bookmarks;
+mod disk_full_log;
 mod errors;
 mod login;
 mod open;
@@ -23,6 +24,7 @@ use crate::guard::{GuardedBroker, PasswordSettings, RequestBroker};
 use crate::limits::Limits;
 use crate::stopping::StopSignal;
 use crate::usage::NodeUsage;
+use disk_full_log::DiskFullLog;
 use seedlog_api::ApiError;
 use seedlog_api::v1::Server;
 use seedlog_auth::Acl;
@@ -35,7 +37,6 @@ use seedlog_runtime::memory::Budget;
 use seedlog_runtime::rpc::Caller;
 use seedlog_trace as trace;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Semaphore;
 
 /// What the node knows from gossip. Empty if it does not gossip.
@@ -49,6 +50,8 @@ pub struct GossipView {
     pub suspects: u64,
     /// How often a node was newly suspected.
     pub suspicions: u64,
+    /// With an empty data directory, this node would found a cluster without a response from another node.
+    pub would_found_alone: bool,
 }
 
 /// Returns the current [`GossipView`]. It is a callback because this crate does not depend on `gossip`.
@@ -87,7 +90,7 @@ struct SharedServiceState {
     usage: NodeUsage,
     /// Limits the number of batches that are decompressed concurrently.
     decompression_permits: Arc<Semaphore>,
-    was_disk_full: AtomicBool,
+    disk_full_log: DiskFullLog,
 }
 
 impl Service {
@@ -104,7 +107,7 @@ impl Service {
             guarded_broker: GuardedBroker::new(broker, acl, passwords, tokens),
             config,
             decompression_permits: Arc::new(Semaphore::new(Budget::current().concurrent_reads_max() / 3)),
-            was_disk_full: AtomicBool::new(false),
+            disk_full_log: DiskFullLog::default(),
         }))
     }
 
@@ -253,16 +256,7 @@ impl Service {
         (self.shared.config.gossip)()
     }
 
-    /// Returns whether the disk had space until now, so that a full disk is logged once.
-    pub(crate) fn note_disk_is_full(&self) -> bool {
-        !self.shared.was_disk_full.swap(true, Ordering::Relaxed)
-    }
-
-    /// Call this when records were accepted. Logs the recovery from a full disk once.
-    pub(crate) fn note_disk_has_space(&self) {
-        let was_full = &self.shared.was_disk_full;
-        if was_full.load(Ordering::Relaxed) && was_full.swap(false, Ordering::Relaxed) {
-            tracing::info!("the disk has space again, and new records are accepted");
-        }
+    pub(crate) fn disk_full_log(&self) -> &DiskFullLog {
+        &self.shared.disk_full_log
     }
 }

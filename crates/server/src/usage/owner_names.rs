@@ -4,7 +4,7 @@
 use seedlog_auth::{Acl, Identity};
 use seedlog_runtime::ResourceOwner;
 use seedlog_state::State;
-use seedlog_state::access::Principal;
+use seedlog_state::access::{Effect, Principal};
 use seedlog_state::owners::{Owner, PrincipalId};
 
 /// A noun phrase, such as `user "billing"`.
@@ -29,7 +29,7 @@ pub fn describe_resource_owner(owner: &ResourceOwner) -> String {
 
 fn describe_principal(id: PrincipalId, state: &State, acl: Option<&Acl>) -> String {
     let users = state.access.users().map(|(name, _)| Identity::of_user(name));
-    let in_bindings = state.access.bindings().filter_map(|binding| match &binding.principal {
+    let in_bindings = state.access.bindings(Effect::Allow).iter().filter_map(|binding| match &binding.principal {
         Principal::Certificate(subject) => Some(Identity::new(subject)),
         _ => None,
     });

@@ -1,5 +1,4 @@
-//! An ACL binding, as Kafka defines it (KIP-11, KIP-290). Unlike Kafka, seedlog has neither deny rules nor host
-//! filters.
+//! An ACL binding, as Kafka defines it (KIP-11, KIP-290). Unlike Kafka, seedlog has no host filters.
 
 use super::names::{check_name, check_principal_name};
 use serde::{Deserialize, Serialize};
@@ -9,7 +8,18 @@ use std::str::FromStr;
 /// The name of the only resource of the type [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// Allows a principal to perform one operation on the matching resources.
+/// Kafka's permission type. A binding that denies overrides all that allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effect {
+    Deny = 2,
+    Allow = 3,
+}
+
+impl Effect {
+    pub const ALL: [Effect; 2] = [Effect::Deny, Effect::Allow];
+}
+
+/// A principal, one operation, and the resources on which it is allowed or denied.
 ///
 /// Do not reorder the fields: range lookups rely on the derived sort order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -164,6 +174,11 @@ impl Operation {
     pub fn with_number(number: i32) -> Result<Operation, String> {
         let found = Operation::ALL.into_iter().find(|it| *it as i32 == number);
         found.ok_or_else(|| format!("the operation is {number}, expected 2 (All) to 12 (IdempotentWrite)"))
+    }
+
+    /// Whether a binding with this operation denies `wanted`. Unlike a grant, a denial implies no other operation.
+    pub fn forbids(self, wanted: Operation) -> bool {
+        self == Self::All || self == wanted
     }
 
     /// Whether a binding with this operation allows `wanted`.

@@ -1,10 +1,12 @@
 //! The users and ACL bindings of the cluster. The crate `auth` checks passwords and permissions against them.
 
 mod binding;
+mod binding_set;
 mod names;
 mod user;
 
-pub use binding::{Binding, CLUSTER_NAME, Operation, Principal, ResourceType};
+pub use binding::{Binding, CLUSTER_NAME, Effect, Operation, Principal, ResourceType};
+pub use binding_set::BindingSet;
 pub use names::{check_principal_name, check_user_name};
 pub use user::{Credential, Credentials, Mechanism, Secret, StoredCredential};
 
@@ -24,8 +26,11 @@ pub struct Access {
     decoy_key: Secret,
     #[serde(with = "codec::map")]
     users: OrdMap<String, Credentials>,
-    #[serde(with = "codec::map")]
-    bindings: OrdMap<Binding, ()>,
+    /// The bindings that allow.
+    bindings: BindingSet,
+    /// Needs level 8, and has its own section in a checkpoint.
+    #[serde(skip)]
+    denials: BindingSet,
 }
 
 /// Changes that apply together or not at all.
@@ -53,6 +58,32 @@ pub enum AccessChange {
     },
     AddBinding(Binding),
     RemoveBinding(Binding),
+    /// Needs level 8.
+    AddDenial(Binding),
+    /// Needs level 8.
+    RemoveDenial(Binding),
+}
+
+impl AccessUpdate {
+    pub(crate) fn changes_denials(&self) -> bool {
+        self.changes.iter().any(|change| matches!(change, AccessChange::AddDenial(_) | AccessChange::RemoveDenial(_)))
+    }
+}
+
+impl AccessChange {
+    pub fn add(effect: Effect, binding: Binding) -> AccessChange {
+        match effect {
+            Effect::Allow => AccessChange::AddBinding(binding),
+            Effect::Deny => AccessChange::AddDenial(binding),
+        }
+    }
+
+    pub fn remove(effect: Effect, binding: Binding) -> AccessChange {
+        match effect {
+            Effect::Allow => AccessChange::RemoveBinding(binding),
+            Effect::Deny => AccessChange::RemoveDenial(binding),
+        }
+    }
 }
 
 impl Access {
@@ -76,50 +107,19 @@ impl Access {
         self.users.iter()
     }
 
-    /// Returns all bindings, sorted by principal and resource.
-    pub fn bindings(&self) -> impl ExactSizeIterator<Item = &Binding> {
-        self.bindings.keys()
-    }
-
-    pub fn has_binding(&self, binding: &Binding) -> bool {
-        self.bindings.contains_key(binding)
-    }
-
-    /// The bindings that name exactly this principal.
-    pub fn bindings_of<'a>(&'a self, principal: &Principal) -> impl Iterator<Item = &'a Binding> {
-        let first = Binding::first_for(principal, ResourceType::ALL[0], "");
-        self.bindings.range(first..).map(|(binding, ())| binding).take_while(move |it| it.principal == *principal)
-    }
-
-    /// Returns the wildcard, literal and prefix bindings of exactly this principal that apply to a resource. Uses range
-    /// lookups instead of scanning all bindings.
-    pub fn bindings_for(&self, principal: &Principal, resource_type: ResourceType, name: &str) -> Vec<&Binding> {
-        let mut found = Vec::new();
-        let mut key = Binding::first_for(principal, resource_type, "*");
-        found.extend(self.with_pattern_of(&key));
-        if name != "*" {
-            name.clone_into(&mut key.name);
-            found.extend(self.with_pattern_of(&key));
-        }
-
-        // Find the prefix bindings from longest to shortest. Any shorter match must also be a prefix of the binding
-        // that sorts just before `key`, so `key` can be cut to the part that the two have in common.
-        key.is_prefix = true;
-        loop {
-            found.extend(self.with_pattern_of(&key));
-            let Some((before, ())) = self.bindings.range::<_, Binding>(..&key).next_back() else { return found };
-            if !before.is_prefix || before.resource_type != resource_type || before.principal != *principal {
-                return found;
-            }
-            let common_bytes = before.name.bytes().zip(key.name.bytes()).take_while(|(a, b)| a == b).count();
-            key.name.truncate(key.name.floor_char_boundary(common_bytes));
+    pub fn bindings(&self, effect: Effect) -> &BindingSet {
+        match effect {
+            Effect::Allow => &self.bindings,
+            Effect::Deny => &self.denials,
         }
     }
 
-    /// The bindings that differ from `first` only in their operation.
-    fn with_pattern_of<'a>(&'a self, first: &Binding) -> impl Iterator<Item = &'a Binding> {
-        let following = self.bindings.range::<_, Binding>(first..).map(|(binding, ())| binding);
-        following.take_while(|it| it.has_pattern_of(first))
+    pub fn binding_count(&self) -> usize {
+        self.bindings.len() + self.denials.len()
+    }
+
+    pub(crate) fn with_denials(self, denials: BindingSet) -> Access {
+        Access { denials, ..self }
     }
 
     /// The state after the update.
@@ -143,8 +143,8 @@ impl Access {
         if next.users.len() > USERS_MAX {
             return Err(BadAccess::TooManyUsers { wanted: next.users.len(), max: USERS_MAX });
         }
-        if next.bindings.len() > BINDINGS_MAX {
-            return Err(BadAccess::TooManyBindings { wanted: next.bindings.len(), max: BINDINGS_MAX });
+        if next.binding_count() > BINDINGS_MAX {
+            return Err(BadAccess::TooManyBindings { wanted: next.binding_count(), max: BINDINGS_MAX });
         }
         Ok(next)
     }
@@ -162,18 +162,16 @@ impl Access {
                     self.users.remove(&user);
                 }
             }
-            AccessChange::AddBinding(binding) => {
-                self.bindings.insert(binding, ());
-            }
-            AccessChange::RemoveBinding(binding) => {
-                self.bindings.remove(&binding);
-            }
+            AccessChange::AddBinding(binding) => self.bindings.insert(binding),
+            AccessChange::RemoveBinding(binding) => self.bindings.remove(&binding),
+            AccessChange::AddDenial(binding) => self.denials.insert(binding),
+            AccessChange::RemoveDenial(binding) => self.denials.remove(&binding),
         }
     }
 
     /// The typical size in a checkpoint.
     pub(crate) fn estimated_bytes(&self) -> usize {
-        280 * self.users.len() + 48 * self.bindings.len()
+        280 * self.users.len() + 48 * self.binding_count()
     }
 }
 

@@ -45,10 +45,10 @@ proptest! {
     #[test]
     fn the_lookup_finds_the_same_bindings_as_a_scan(all in vec(bindings(), 0..200), asked in bindings()) {
         let access = changed(&Access::default(), all.into_iter().map(AccessChange::AddBinding)).unwrap();
-        let own: Vec<_> = access.bindings().filter(|it| it.principal == asked.principal).collect();
-        assert_eq!(access.bindings_of(&asked.principal).collect::<Vec<_>>(), own);
+        let own: Vec<_> = access.bindings.iter().filter(|it| it.principal == asked.principal).collect();
+        assert_eq!(access.bindings.of_principal(&asked.principal).collect::<Vec<_>>(), own);
 
-        let mut found = access.bindings_for(&asked.principal, asked.resource_type, &asked.name);
+        let mut found = access.bindings.covering(&asked.principal, asked.resource_type, &asked.name);
         found.sort();
         let scanned = own.into_iter().filter(|it| it.resource_type == asked.resource_type && it.covers(&asked.name));
         assert_eq!(found, scanned.collect::<Vec<_>>());

@@ -7,6 +7,7 @@ pub(crate) mod sections;
 pub use lazy::LazyCheckpoint;
 pub use pieces::{BadPiece, CheckpointPieces, ReceivedPieces};
 
+use crate::access::Effect;
 use crate::cleaner::{ErasureChange, Extents};
 use crate::entry::{BadPayload, Entry, EntryId, EntryKind};
 use crate::groups::Groups;
@@ -124,7 +125,7 @@ impl Checkpoint {
     /// ```text
     /// | version u8 | feature level u32, little endian |
     /// | sections: head, ages, topics, producers, groups, history, transactions, access | from level 6 on: creators, quotas |
-    /// | from level 7 on: erasures, tier, queue settings |
+    /// | from level 7 on: erasures, tier, queue settings | from level 8 on: denials |
     /// ```
     /// `sections.rs` describes the format of a section. The level has a fixed position, so that an older version can
     /// read it and report that it needs an upgrade.
@@ -160,6 +161,9 @@ impl Checkpoint {
             let tier = TierSection { tier: Tier::clone(&state.tier), partitions: state.topics.tiered_rows() };
             sections::put(&mut out, SectionTag::Tier, &tier);
             sections::put(&mut out, SectionTag::QueueSettings, &state.queue_settings);
+        }
+        if state.level >= FeatureLevel::V0_4 {
+            sections::put(&mut out, SectionTag::Denials, state.access.bindings(Effect::Deny));
         }
         out.into()
     }
@@ -212,6 +216,10 @@ impl Checkpoint {
             state.topics = Arc::unwrap_or_clone(state.topics).with_tiered_rows(partitions)?.into();
             state.queue_settings =
                 sections::take::<SettingsTable>(&mut rest, SectionTag::QueueSettings)?.with_derived().into();
+        }
+        if level >= FeatureLevel::V0_4 {
+            let denials = sections::take(&mut rest, SectionTag::Denials)?;
+            state.access = Arc::unwrap_or_clone(state.access).with_denials(denials).into();
         }
         let state = state.with_ownership(creators)?;
         let HeadSection { last, membership, membership_id, .. } = head;

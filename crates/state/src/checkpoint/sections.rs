@@ -34,6 +34,8 @@ pub(crate) enum SectionTag {
     Tier = 12,
     /// From level 7 on.
     QueueSettings = 13,
+    /// From level 8 on.
+    Denials = 14,
 }
 
 /// Encodes `value` as a section, and appends it to `out`.

@@ -1,5 +1,6 @@
 //! A change of a topic's partitions and settings.
 
+use super::Settings;
 use super::table::ConfigKey;
 use crate::refusal::{BadTopic, Refusal};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ pub const CONFIG_BYTES_MAX: usize = 768;
 const MIRROR_OF_BYTES_MAX: usize = 64;
 
 /// The changes to make to a topic; fields that are `None` stay as they are. When a topic is created, the changes apply
-/// to one partition and the default [`Settings`](super::Settings).
+/// to one partition and the default [`Settings`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<StoredChange>", into = "Vec<StoredChange>")]
 pub struct TopicChange {
@@ -27,7 +28,7 @@ pub struct TopicChange {
 /// What a mirror has checked before it changes a topic. The state machine refuses the change if this no longer holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorConditions {
-    /// The [claim number](super::Settings::mirror_claim) before the change.
+    /// The [claim number](Settings::mirror_claim) before the change.
     pub claim: u32,
     /// The mirror's fencing token, which is checked like that of a batch.
     pub fencing_token: Option<u64>,
@@ -59,7 +60,21 @@ impl TopicChange {
         matches!(self.configs.get(&ConfigKey::RemoteStorage), Some(ConfigChange::Set(value)) if value == "true")
     }
 
-    /// Whether the change may affect [`Settings::shows_append_time`](super::Settings::shows_append_time).
+    pub fn ends_mirroring(&self) -> bool {
+        self.mirror_of.as_deref() == Some("")
+    }
+
+    /// A copy that becomes writable would inherit the cluster's retention, and lose records that its source may have
+    /// kept. So each limit that neither the copy nor this change has becomes "no limit".
+    pub fn keep_retention_of_copy(&mut self, copy: &Settings) {
+        for key in [ConfigKey::RetentionMs, ConfigKey::RetentionBytes] {
+            if !copy.mirror_of.is_empty() && !copy.configs.contains_key(&key) {
+                self.configs.entry(key).or_insert_with(|| ConfigChange::Set("-1".to_owned()));
+            }
+        }
+    }
+
+    /// Whether the change may affect [`Settings::shows_append_time`].
     pub(crate) fn may_switch_timestamps(&self) -> bool {
         self.configs.contains_key(&ConfigKey::TimestampType) || self.mirror_of.is_some()
     }

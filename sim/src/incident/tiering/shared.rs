@@ -100,7 +100,7 @@ async fn start_copy(context: &IncidentContext, mut backup: Target) -> ScriptResu
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
         let new = NewCluster::begin(&disk, &config.data_dir)?;
         seedlog_backup::plan(&mut backup, None).await?.write(&disk, &new.log_dir()).await?;
-        new.finish(&config.node_name, "")?;
+        new.with_voters(Some(1)).finish(&config.node_name, "")?;
         let agent = Agent::start(config, disk).await?;
         agent.node().monitor().ready().await?;
         drop(seedlog_runtime::spawn(async move { agent.stopped().await }));

@@ -252,9 +252,9 @@ async fn try_access_call(call: &str, mut admin: AdminClient<Channel>) -> Result<
         "SetQuota" => admin.set_quota(SetQuotaRequest::default()).await.map(drop),
         "ListClients" => admin.list_clients(ListClientsRequest::default()).await.map(drop),
         "DeleteUser" => admin.delete_user(DeleteUserRequest { name }).await.map(drop),
-        "CreateAcls" => admin.create_acls(CreateAclsRequest { acls }).await.map(drop),
+        "CreateAcls" => admin.create_acls(CreateAclsRequest { acls, denials: Vec::new() }).await.map(drop),
         "ListAcls" => admin.list_acls(ListAclsRequest::default()).await.map(drop),
-        "DeleteAcls" => admin.delete_acls(DeleteAclsRequest { acls }).await.map(drop),
+        "DeleteAcls" => admin.delete_acls(DeleteAclsRequest { acls, denials: Vec::new() }).await.map(drop),
         "CheckAccess" => admin.check_access(CheckAccessRequest::default()).await.map(drop),
         other => unreachable!("no call {other}"),
     }

@@ -12,7 +12,7 @@ use seedlog_client::kafka::messages::{
     TxnOffsetCommitRequest,
 };
 use seedlog_records::Batch;
-use seedlog_state::access::Mechanism;
+use seedlog_state::access::{Effect, Mechanism};
 use tonic::Status;
 
 /// Succeeds if the node at `at` did the call, or told anything about the topic. The errors are those of gRPC.
@@ -80,9 +80,11 @@ pub async fn request(call: &str, name: String, connection: &mut Connection) -> i
             let tells_nothing = response.cluster_id.is_none() && response.brokers.len() <= 1;
             if tells_nothing { ErrorCode::TOPIC_AUTHORIZATION_FAILED } else { ErrorCode::NONE }
         }
-        "KafkaDescribeAcls" => connection.call(&kafka_requests::filter(&rules_for_users()[0])).await?.error,
-        "KafkaCreateAcls" => kafka_requests::create_acl(connection, &rules_for_users()[0]).await?,
-        "KafkaDeleteAcls" => kafka_requests::delete_acl(connection, &rules_for_users()[0]).await?,
+        "KafkaDescribeAcls" => {
+            connection.call(&kafka_requests::filter(Effect::Allow, &rules_for_users()[0])).await?.error
+        }
+        "KafkaCreateAcls" => kafka_requests::create_acl(connection, Effect::Allow, &rules_for_users()[0]).await?,
+        "KafkaDeleteAcls" => kafka_requests::delete_acl(connection, Effect::Allow, &rules_for_users()[0]).await?,
         "KafkaDescribeUsers" => connection.call(&DescribeUserScramCredentialsRequest::default()).await?.error,
         "KafkaAlterUsers" => kafka_requests::set_key(connection, READING_USER, Mechanism::Sha256, "stolen").await?,
         other => transaction_request(other, name, connection).await?,

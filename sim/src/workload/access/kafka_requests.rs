@@ -6,10 +6,10 @@ use crate::model::access::Login;
 use seedlog_auth::scram;
 use seedlog_client::kafka::messages::{
     AclBinding, AclEntry, AclFilter, AclResource, AlterUserScramCredentialsRequest, CreateAclsRequest,
-    CredentialDeletion, CredentialUpsertion, DeleteAclsRequest, PATTERN_LITERAL, PATTERN_PREFIXED, PERMISSION_ALLOW,
+    CredentialDeletion, CredentialUpsertion, DeleteAclsRequest, PATTERN_LITERAL, PATTERN_PREFIXED,
     SaslAuthenticateRequest, SaslHandshakeRequest,
 };
-use seedlog_state::access::{Binding, Mechanism};
+use seedlog_state::access::{Binding, Effect, Mechanism};
 
 /// Logs in with PLAIN or SCRAM.
 pub async fn log_in(connection: &mut Connection, login: &Login) -> io::Result<ErrorCode> {
@@ -55,17 +55,17 @@ pub async fn delete_key(connection: &mut Connection, user: &str, mechanism: Mech
     Ok(connection.call(&request).await?.results[0].error)
 }
 
-pub async fn create_acl(connection: &mut Connection, binding: &Binding) -> io::Result<ErrorCode> {
-    Ok(connection.call(&CreateAclsRequest { bindings: vec![to_message(binding)] }).await?.results[0].error)
+pub async fn create_acl(connection: &mut Connection, effect: Effect, binding: &Binding) -> io::Result<ErrorCode> {
+    Ok(connection.call(&CreateAclsRequest { bindings: vec![to_message(effect, binding)] }).await?.results[0].error)
 }
 
-pub async fn delete_acl(connection: &mut Connection, binding: &Binding) -> io::Result<ErrorCode> {
-    Ok(connection.call(&DeleteAclsRequest { filters: vec![filter(binding)] }).await?.results[0].result.error)
+pub async fn delete_acl(connection: &mut Connection, effect: Effect, binding: &Binding) -> io::Result<ErrorCode> {
+    Ok(connection.call(&DeleteAclsRequest { filters: vec![filter(effect, binding)] }).await?.results[0].result.error)
 }
 
 /// Selects exactly this binding.
-pub fn filter(binding: &Binding) -> AclFilter {
-    let AclBinding { resource, entry } = to_message(binding);
+pub fn filter(effect: Effect, binding: &Binding) -> AclFilter {
+    let AclBinding { resource, entry } = to_message(effect, binding);
     AclFilter {
         resource_type: resource.resource_type,
         name: Some(resource.name),
@@ -77,7 +77,7 @@ pub fn filter(binding: &Binding) -> AclFilter {
     }
 }
 
-fn to_message(binding: &Binding) -> AclBinding {
+fn to_message(effect: Effect, binding: &Binding) -> AclBinding {
     let resource = AclResource {
         resource_type: binding.resource_type as i8,
         name: binding.name.clone(),
@@ -87,7 +87,7 @@ fn to_message(binding: &Binding) -> AclBinding {
         principal: binding.principal.to_string(),
         host: "*".to_owned(),
         operation: binding.operation as i8,
-        permission_type: PERMISSION_ALLOW,
+        permission_type: effect as i8,
     };
     AclBinding { resource, entry }
 }

@@ -40,6 +40,7 @@ impl Workload for AccessControl {
         "tenant_served",
         "policy_replaced",
         "access_listed",
+        "denial_added",
         "login_failed",
         "scram_login",
         "login_at_a_lagging_node",

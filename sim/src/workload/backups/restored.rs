@@ -74,7 +74,7 @@ async fn restore(mut target: Target, config: seedlog_agent::Config) -> Result<Ar
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(0));
     let new = NewCluster::begin(&disk, &config.data_dir)?;
     seedlog_backup::plan(&mut target, None).await?.write(&disk, &new.log_dir()).await?;
-    new.finish(&config.node_name, "")?;
+    new.with_voters(Some(1)).finish(&config.node_name, "")?;
     let agent = Arc::new(Agent::start(config, disk).await?);
     agent.node().monitor().ready().await?;
     let running = agent.clone();

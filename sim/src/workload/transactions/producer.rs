@@ -332,6 +332,6 @@ fn draw_record(context: &mut ClientContext, place: TopicPartition, number: usize
         .unwrap_or_else(|| format!("key {}", rng.random_range(0..KEYS)).into());
     let tombstone = rng.random_bool(0.2);
     let value = if tombstone { String::new() } else { part.repeat(rng.random_range(0..8)) };
-    let headers = vec![Header { name: PART_HEADER.into(), value: part.into() }];
+    let headers = vec![Header::new(PART_HEADER, part)];
     context.vary(Record { key: Some(key), value: value.into(), tombstone, headers, ..Record::default() })
 }

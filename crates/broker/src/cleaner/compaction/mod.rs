@@ -8,11 +8,13 @@
 //! key is still present after every step. See docs/internals/compaction.md for the design.
 
 mod debt;
+mod deleted_keys;
 mod drain;
 mod schedule;
 mod spared;
 mod status;
 
+pub use deleted_keys::{SparedValueCause, SweepStatus, has_dirty_records};
 pub(crate) use drain::DirtyBacklog;
 pub(crate) use schedule::shortest_awaited_age_ms;
 pub use status::{CompactionProblem, CompactionStatus};
@@ -43,6 +45,7 @@ pub(crate) struct Compactor {
     node: Node,
     status: Arc<BrokerStatus>,
     schedule: CompactionSchedule,
+    sweeps: deleted_keys::Sweeps,
     /// The passes of the current round that have not started yet.
     round: VecDeque<ScheduledPass>,
     next_round_at: Instant,
@@ -110,6 +113,7 @@ impl Compactor {
             node,
             status,
             schedule: CompactionSchedule::default(),
+            sweeps: deleted_keys::Sweeps::default(),
             round: VecDeque::new(),
             next_round_at: now,
             live_bytes: 0,
@@ -131,6 +135,15 @@ impl Compactor {
 
     /// Runs steps until `time_slice` has elapsed or the round is finished. Returns whether any step ran.
     pub async fn work_for(&mut self, time_slice: Duration) -> bool {
+        let deadline = clock::now() + time_slice;
+        let mut has_searched = false;
+        while (!has_searched || clock::now() < deadline) && self.sweep().await {
+            has_searched = true;
+        }
+        self.run_passes(time_slice).await || has_searched
+    }
+
+    async fn run_passes(&mut self, time_slice: Duration) -> bool {
         if self.running.is_none() && self.round.is_empty() && self.next_round_at <= clock::now() {
             self.plan_round().await;
             self.publish_status();
@@ -253,6 +266,10 @@ impl Compactor {
         let work_time = work_time + step_time;
         if !scheduled.is_urgent {
             self.throttled_until = self.throttled_until.max(began) + THROTTLE_FACTOR * step_time;
+        }
+
+        if progress.is_ok() && self.schedule.has_forced_passes() {
+            self.status.sweep.lock().steps += 1;
         }
 
         let partition_id = scheduled.partition.id;

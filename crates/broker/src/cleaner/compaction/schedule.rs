@@ -6,6 +6,7 @@
 //! rewrite much to remove little are postponed (`debt.rs`).
 
 use super::debt::WriteDebts;
+use super::deleted_keys::SparedValueCause;
 use super::spared::fair_share_bytes;
 use super::status::CompactionProblem;
 use seedlog_log::{AbortedStretch, CleanableRecords, ReadError, Reader};
@@ -41,6 +42,8 @@ pub(super) struct ScheduledPass {
 pub(super) struct CompactionSchedule {
     by_partition: BTreeMap<PartitionId, PartitionSchedule>,
     pub debts: WriteDebts,
+    /// The offset up to which a partition must be compacted for an erasure, whatever it spares otherwise.
+    forced_ends: BTreeMap<PartitionId, u64>,
 }
 
 /// The scheduling state of one partition.
@@ -51,6 +54,8 @@ struct PartitionSchedule {
     due_since: Option<Instant>,
     retry_at: Option<Instant>,
     problem: Option<CompactionProblem>,
+    /// The minimum lag was raised after the pass was forced.
+    refuses_forced_pass: bool,
     cache: AgeCache,
 }
 
@@ -75,7 +80,7 @@ struct AgedRecords {
 
 /// A partition of a compacted topic.
 pub(super) struct CompactedPartition<'a> {
-    partition: &'a PartitionState,
+    pub partition: &'a PartitionState,
     settings: CompactionSettings,
     spared: SparedRecords,
 }
@@ -114,7 +119,7 @@ impl CompactionSchedule {
                 continue;
             }
 
-            match schedule.due_pass(input, compacted, &self.debts) {
+            match schedule.due_pass(input, compacted, &self.debts, self.forced_ends.get(&partition.id).copied()) {
                 Ok(Some(scheduled)) => round.push(scheduled),
                 Ok(None) => {
                     schedule.due_since = None;
@@ -191,6 +196,49 @@ impl CompactionSchedule {
         found
     }
 
+    /// Returns each partition with dirty records, and the end of those that are stable and have reached
+    /// `min.compaction.lag.ms`. Blocks on disk reads.
+    pub fn cleanable_ends(&mut self, input: &ScheduleInput) -> Vec<(PartitionState, Result<u64, ReadError>)> {
+        let dirty = compacted_partitions(&input.state).filter(|it| !it.partition.dirty_offsets().is_empty());
+        let with_end = |CompactedPartition { partition, settings, .. }| {
+            let cache = &mut self.by_partition.entry(partition.id).or_default().cache;
+            (*partition, cache.cleanable(input, partition, settings.lag_ms_min).map(|cleanable| cleanable.end))
+        };
+        dirty.map(with_end).collect()
+    }
+
+    pub fn force_pass(&mut self, id: PartitionId, end: u64) {
+        self.forced_ends.insert(id, end);
+        // An earlier failure must not count as that of this pass.
+        self.by_partition.remove(&id);
+    }
+
+    pub fn has_forced_passes(&self) -> bool {
+        !self.forced_ends.is_empty()
+    }
+
+    /// Forgets the forced passes that are complete, and returns those that have failed or can no longer run.
+    pub fn settle_forced_passes(&mut self, state: &State) -> Vec<(PartitionId, SparedValueCause)> {
+        let mut failed = Vec::new();
+        self.forced_ends.retain(|id, end| {
+            let Some(partition) = state.topics.partition(*id).filter(|it| it.dirty_offsets().start < *end) else {
+                return false;
+            };
+            let is_compacted = state.topics.get(partition.topic).is_some_and(|it| it.settings.cleanup().compacts);
+            let schedule = self.by_partition.get(id);
+            let cause = match schedule.and_then(|schedule| schedule.problem) {
+                _ if !is_compacted || schedule.is_some_and(|it| it.refuses_forced_pass) => {
+                    SparedValueCause::NewSettings
+                }
+                None | Some(CompactionProblem::TooManyKeys) => return true,
+                Some(problem) => SparedValueCause::Problem(problem),
+            };
+            failed.push((*id, cause));
+            false
+        });
+        failed
+    }
+
     /// Records that a pass has compacted its partition up to `clean_end`. If it stopped far short of its target, the
     /// partition is reported as having too many keys.
     pub fn note_completed(&mut self, scheduled: &ScheduledPass, clean_end: u64) {
@@ -239,6 +287,7 @@ impl PartitionSchedule {
         input: &ScheduleInput,
         CompactedPartition { partition, settings, spared }: CompactedPartition<'_>,
         debts: &WriteDebts,
+        forced_end: Option<u64>,
     ) -> Result<Option<ScheduledPass>, ReadError> {
         let PartitionState { first_offset, compaction, .. } = *partition;
         // A record past the minimum lag is still spared, unless it is too old for that, or exceeds the size limit for
@@ -260,6 +309,19 @@ impl PartitionSchedule {
         // of later tombstones begins only after it.
         let expired_end = compaction.expired_end(&input.state.ages, settings.tombstone_retention_ms);
         let has_expired = expired_end > 0 && compaction.clean_end > first_offset;
+
+        if let Some(cleanable_end) = forced_end.filter(|end| *end > partition.dirty_offsets().start) {
+            self.refuses_forced_pass = cleanable_end > past_lag.end;
+            return Ok((!self.refuses_forced_pass).then(|| ScheduledPass {
+                partition: *partition,
+                cleanable_end,
+                expired_end,
+                aborted_offsets: None,
+                is_urgent: true,
+                dirty_ratio,
+                due_since: *self.due_since.get_or_insert(input.now),
+            }));
+        }
 
         // Only the maximum lag justifies a pass that would rewrite much to remove little.
         let is_wanted = is_urgent || has_waited || has_expired;

@@ -4,7 +4,7 @@
 use crate::connect::{self, Connection, RespondingNode};
 use crate::failure::Failure;
 use seedlog_client::{Acl, CheckAccessRequest, Client};
-use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
+use seedlog_state::access::{Binding, Effect, Operation, Principal, ResourceType};
 
 /// A client for the ACL calls of one node.
 pub struct AclClient {
@@ -12,12 +12,19 @@ pub struct AclClient {
     client: Client,
 }
 
-/// Whether a node allows one operation, and which ACLs or policy rule allow it.
+/// Whether a node allows one operation, and which ACLs or policy rule decide it.
 pub struct AccessDecision {
     pub is_allowed: bool,
     pub acls: Vec<Binding>,
+    pub denials: Vec<Binding>,
     pub policy_rule: Option<String>,
     pub is_unknown_user: bool,
+}
+
+/// The ACLs of a cluster.
+pub struct StoredAcls {
+    pub grants: Vec<Binding>,
+    pub denials: Vec<Binding>,
 }
 
 impl AclClient {
@@ -27,22 +34,27 @@ impl AclClient {
     }
 
     /// All ACLs, or those that apply to a principal: its own, and those for everyone.
-    pub async fn list(&self, applying_to: Option<&Principal>) -> Result<Vec<Binding>, Failure> {
-        let listed = self.client.list_acls(None).await.map_err(|error| Failure::call(&self.addr, error))?;
-        let mut acls = self.decode(listed)?;
-        if let Some(principal) = applying_to {
-            acls.retain(|acl| acl.principal == *principal || acl.principal == Principal::Everyone);
-        }
-        Ok(acls)
+    pub async fn list(&self, applying_to: Option<&Principal>) -> Result<StoredAcls, Failure> {
+        let listed = self.client.list_acls_and_denials(None).await.map_err(|error| Failure::call(&self.addr, error))?;
+        let applies = |acl: &Binding| applying_to.is_none_or(|it| [it, &Principal::Everyone].contains(&&acl.principal));
+        let applying = |acls| Ok::<_, Failure>(self.decode(acls)?.into_iter().filter(applies).collect());
+        Ok(StoredAcls { grants: applying(listed.acls)?, denials: applying(listed.denials)? })
     }
 
-    pub async fn create(&self, acls: &[Binding]) -> Result<(), Failure> {
-        self.client.create_acls(encode(acls)).await.map_err(|error| Failure::change(&self.addr, error))
+    pub async fn create(&self, effect: Effect, acls: &[Binding]) -> Result<(), Failure> {
+        let created = match effect {
+            Effect::Allow => self.client.create_acls(encode(acls)).await,
+            Effect::Deny => self.client.create_denials(encode(acls)).await,
+        };
+        created.map_err(|error| Failure::change(&self.addr, error))
     }
 
     /// Deletes the ACLs, and returns those of them that existed.
-    pub async fn delete(&self, acls: &[Binding]) -> Result<Vec<Binding>, Failure> {
-        let deleted = self.client.delete_acls(encode(acls)).await;
+    pub async fn delete(&self, effect: Effect, acls: &[Binding]) -> Result<Vec<Binding>, Failure> {
+        let deleted = match effect {
+            Effect::Allow => self.client.delete_acls(encode(acls)).await,
+            Effect::Deny => self.client.delete_denials(encode(acls)).await,
+        };
         self.decode(deleted.map_err(|error| Failure::change(&self.addr, error))?)
     }
 
@@ -58,6 +70,7 @@ impl AclClient {
         Ok(AccessDecision {
             is_allowed: response.allowed,
             acls: self.decode(response.acls)?,
+            denials: self.decode(response.denials)?,
             policy_rule: Some(response.policy_rule).filter(|rule| !rule.is_empty()),
             is_unknown_user: response.is_unknown_user,
         })

@@ -1,4 +1,4 @@
-//! `seedlog acl allow` and `seedlog acl remove`: create and delete ACLs.
+//! `seedlog acl allow`, `deny` and `remove`: create and delete ACLs.
 //!
 //! Removing an ACL does not always revoke the access, because another ACL or the policy file may allow it too. `remove`
 //! therefore also reports what still allows the access.
@@ -11,15 +11,15 @@ use crate::failure::{Exit, Failure};
 use crate::output::{self, Output};
 use clap::Args;
 use seedlog_client::{DEFAULT_TOPIC, check_topic_name};
-use seedlog_state::access::{Binding, Principal, ResourceType};
+use seedlog_state::access::{Binding, Effect, Principal, ResourceType};
 use serde_json::json;
 use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 ACLs are stored in the cluster and apply on all nodes. A request is allowed if an ACL or the node's policy file allows
-it. --consume and --produce create the same ACLs as --consumer and --producer of kafka-acls. --admin does not include
-reading or writing records, but an administrator of the cluster can grant itself both.
+it, and no ACL denies it. --consume and --produce create the same ACLs as --consumer and --producer of kafka-acls.
+--admin does not include reading or writing records, but an administrator of the cluster can grant itself both.
 
 Examples:
   seedlog acl allow billing --consume --topic 'shop.*' --group billing
@@ -27,6 +27,23 @@ Examples:
   seedlog acl allow CN=web --operation describe --topic '*'    for the certificate web
   seedlog acl allow operator --admin --cluster --topic '*' --group '*'")]
 pub struct AllowArgs {
+    #[command(flatten)]
+    selection: AclSelection,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+An ACL that denies overrides all other ACLs and the policy file. It does not apply to nodes, nor to a certificate that
+has `admin` on `*` in the policy file. --consume denies only read, and --produce only write. Needs feature level 8.
+
+Examples:
+  seedlog acl deny intern --consume --topic 'hr.*'
+  seedlog acl deny intern --operation all --topic hr.salaries    also hides the topic
+  seedlog acl remove intern --deny --topic 'hr.*'")]
+pub struct DenyArgs {
     #[command(flatten)]
     selection: AclSelection,
 
@@ -56,6 +73,10 @@ pub struct RemoveArgs {
           conflicts_with_all = ["topic", "group", "transactional_id", "cluster"])]
     all: bool,
 
+    /// Remove ACLs that deny, instead of those that allow
+    #[arg(long)]
+    deny: bool,
+
     #[command(flatten)]
     connection: Connection,
 }
@@ -65,7 +86,7 @@ pub async fn allow(AllowArgs { selection, connection }: AllowArgs, format: Outpu
     selection.check_operations()?;
     selection.check_no_lists()?;
     let node = AclClient::connect(&connection).await?;
-    node.create(&acls).await?;
+    node.create(Effect::Allow, &acls).await?;
 
     if let Principal::User(name) = &selection.principal
         && let Some(acl) = acls.first()
@@ -76,22 +97,53 @@ pub async fn allow(AllowArgs { selection, connection }: AllowArgs, format: Outpu
              certificate, write CN={name}"
         );
     }
+    let denials = node.list(Some(&selection.principal)).await.map_or_default(|stored| stored.denials);
+    let wanted = expand_operation_all(&acls);
+    for denial in denials.iter().filter(|denial| wanted.iter().any(|it| denies_part_of(denial, it))) {
+        eprintln!("seedlog: access is still denied by {}", notation::reason_text(denial));
+    }
     output::change(format, &json!({ "acls": as_json_list(&acls) }), &format!("allowed:\n{}", as_table(&acls)))
+}
+
+pub async fn deny(DenyArgs { selection, connection }: DenyArgs, format: Output) -> Exit {
+    let acls = selection.required_acls()?;
+    selection.check_operations()?;
+    selection.check_no_lists()?;
+    let node = AclClient::connect(&connection).await?;
+    node.create(Effect::Deny, &acls).await?;
+
+    if let Some(request) = expand_operation_all(&acls).iter().find_map(sample_request)
+        && let Ok(decision) = node.check(&request).await
+    {
+        let who = notation::principal_text(&selection.principal);
+        if decision.is_unknown_user {
+            eprintln!(
+                "seedlog: there is no user {who:?}, so these ACLs deny nothing yet; for a certificate, write CN={who}"
+            );
+        } else if decision.is_allowed {
+            let reasons = decision.acls.iter().map(notation::reason_text);
+            let reasons = reasons.chain(decision.policy_rule.map(|rule| node.policy_reason(&rule)));
+            eprintln!("seedlog: {who} is still allowed by {}", Vec::from_iter(reasons).join(" and "));
+        }
+    }
+    output::change(format, &json!({ "denials": as_json_list(&acls) }), &format!("denied:\n{}", as_table(&acls)))
 }
 
 pub async fn remove(args: RemoveArgs, format: Output) -> Exit {
     let principal = &args.selection.principal;
     let node = AclClient::connect(&args.connection).await?;
-    let mut kept = node.list(Some(principal)).await?;
+    let stored = node.list(Some(principal)).await?;
+    let (effect, mut kept) = if args.deny { (Effect::Deny, stored.denials) } else { (Effect::Allow, stored.grants) };
     let own = kept.iter().filter(|acl| acl.principal == *principal).cloned().collect();
     let RemovalPlan { acls, access } = plan_removal(&args, own)?;
     kept.retain(|acl| !acls.contains(acl));
 
     // Check this first, because the removal may revoke the caller's own permission to check.
-    let remaining = remaining_reasons(&node, &expand_operation_all(&access), &kept).await?;
+    let revoked = if args.deny { Vec::new() } else { expand_operation_all(&access) };
+    let remaining = remaining_reasons(&node, &revoked, &kept).await?;
     let note: String = remaining.iter().map(|reason| format!("\naccess is still allowed by {reason}")).collect();
 
-    let removed = if acls.is_empty() { Vec::new() } else { node.delete(&acls).await? };
+    let removed = if acls.is_empty() { Vec::new() } else { node.delete(effect, &acls).await? };
     if removed.is_empty() {
         let who = notation::principal_text(principal);
         return Err(Failure::new(format!("nothing was removed: {who} has no such ACL; see `seedlog acl list`{note}")));
@@ -109,14 +161,14 @@ struct RemovalPlan {
 
 /// Determines which of the principal's `acls` the flags remove, and which access this is meant to revoke.
 fn plan_removal(
-    RemoveArgs { selection, all, .. }: &RemoveArgs,
+    RemoveArgs { selection, all, deny, .. }: &RemoveArgs,
     mut acls: Vec<Binding>,
 ) -> Result<RemovalPlan, Failure> {
     if *all {
         return Ok(RemovalPlan { access: acls.clone(), acls });
     }
     if selection.has_operations() {
-        let selected = selection.acls()?;
+        let selected = if *deny { selection.required_acls()? } else { selection.acls()? };
         acls.retain(|acl| selected.contains(acl));
         return Ok(RemovalPlan { acls, access: selection.required_acls()? });
     }
@@ -153,6 +205,13 @@ fn sample_request(acl: &Binding) -> Option<Binding> {
 }
 
 fn allows_part_of(acl: &Binding, wanted: &Binding) -> bool {
-    let names_overlap = acl.covers(&wanted.name) || wanted.covers(&acl.name);
-    acl.resource_type == wanted.resource_type && names_overlap && acl.operation.includes(wanted.operation)
+    resources_overlap(acl, wanted) && acl.operation.includes(wanted.operation)
+}
+
+fn denies_part_of(denial: &Binding, wanted: &Binding) -> bool {
+    resources_overlap(denial, wanted) && denial.operation.forbids(wanted.operation)
+}
+
+fn resources_overlap(one: &Binding, other: &Binding) -> bool {
+    one.resource_type == other.resource_type && (one.covers(&other.name) || other.covers(&one.name))
 }

@@ -3,14 +3,14 @@
 use super::notation::{has_same_resource, name_pattern, operation_name, principal_text, resource_flag_name};
 use super::selection::{operations_on, parse_pattern, parse_topic_pattern};
 use seedlog_runtime::text::shell_word;
-use seedlog_state::access::{Binding, Operation, ResourceType};
+use seedlog_state::access::{Binding, Effect, Operation, ResourceType};
 
 pub fn add_user_command(user: &str) -> String {
     format!("seedlog user add {}{}", if user.starts_with('-') { "-- " } else { "" }, shell_word(user))
 }
 
 /// Whether a command creates exactly this ACL.
-pub fn has_allow_command(acl: &Binding) -> bool {
+pub fn has_command(acl: &Binding) -> bool {
     let parse = if acl.resource_type == ResourceType::Topic { parse_topic_pattern } else { parse_pattern };
     // A `*` in a name would become a wildcard.
     let has_plain_name = !acl.name.contains(['*', ',']) || (acl.name == "*" && !acl.is_prefix);
@@ -19,8 +19,9 @@ pub fn has_allow_command(acl: &Binding) -> bool {
     has_plain_name && has_valid_operation && parse(&name_pattern(acl)).is_ok()
 }
 
-/// One command for each principal and resource. `acls` must be sorted, and pass [`has_allow_command`].
-pub fn allow_commands(acls: &[Binding]) -> Vec<String> {
+/// One command for each principal and resource. `acls` must be sorted, and pass [`has_command`].
+pub fn acl_commands(effect: Effect, acls: &[Binding]) -> Vec<String> {
+    let verb = if effect == Effect::Deny { "deny" } else { "allow" };
     let command = |acls: &[Binding]| {
         let first = &acls[0];
         let name = principal_text(&first.principal);
@@ -31,7 +32,7 @@ pub fn allow_commands(acls: &[Binding]) -> Vec<String> {
             ResourceType::Cluster => format!("--{flag}"),
             _ => format!("--{flag}={}", shell_word(name_pattern(first))),
         };
-        format!("seedlog acl allow {principal} --operation {operations} {resource}")
+        format!("seedlog acl {verb} {principal} --operation {operations} {resource}")
     };
     acls.chunk_by(|one, other| one.principal == other.principal && has_same_resource(one, other)).map(command).collect()
 }
@@ -50,11 +51,19 @@ mod tests {
             operation,
         };
         assert_eq!(
-            allow_commands(&[acl("a", true, Operation::Read), acl("a", true, Operation::Delete)]),
+            acl_commands(Effect::Allow, &[acl("a", true, Operation::Read), acl("a", true, Operation::Delete)]),
             [r#"seedlog acl allow "User:-o'"'$x' --operation read,delete --group='a*'"#]
         );
         let names = [("*", false), ("*", true), ("a*", false), ("a,b", false)];
-        let expressible = names.map(|(name, is_prefix)| has_allow_command(&acl(name, is_prefix, Operation::Read)));
+        let expressible = names.map(|(name, is_prefix)| has_command(&acl(name, is_prefix, Operation::Read)));
         assert_eq!(expressible, [true, false, false, false]);
+    }
+
+    #[test]
+    fn a_command_names_exactly_the_principal_of_its_acl() {
+        for name in ["User:ann", "User:user:ann", "User:User:*", "User:User:CN=web", "User:*", "User:CN=web"] {
+            let principal = name.parse().unwrap();
+            assert_eq!(super::super::notation::parse_principal(&principal_text(&principal)), Ok(principal));
+        }
     }
 }

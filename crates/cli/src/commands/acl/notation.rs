@@ -11,8 +11,11 @@ pub fn parse_principal(given: &str) -> Result<Principal, String> {
     format!("User:{name}").parse()
 }
 
+/// The shortest text that [`parse_principal`] reads as this principal.
 pub fn principal_text(principal: &Principal) -> String {
-    principal.to_string().replacen("User:", "", 1)
+    let full = principal.to_string();
+    let short = full.replacen("User:", "", 1);
+    if parse_principal(&short).as_ref() == Ok(principal) { short } else { full }
 }
 
 /// Parses an operation such as `alter-configs`. Kafka's spellings `AlterConfigs` and `ALTER_CONFIGS` also work.

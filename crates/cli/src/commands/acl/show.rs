@@ -1,7 +1,7 @@
 //! `seedlog acl list` prints the ACLs stored in the cluster. `seedlog acl check` asks a node whether a principal may
 //! perform some operations, and prints the ACLs and policy rules that allow them.
 
-use super::calls::{AccessDecision, AclClient};
+use super::calls::{AccessDecision, AclClient, StoredAcls};
 use super::notation::{self, as_json, as_json_list, as_table};
 use super::selection::{AclSelection, expand_operation_all};
 use crate::connect::Connection;
@@ -31,9 +31,9 @@ pub struct ListArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-For each operation, prints the ACLs and the rule of the node's policy file that allow it. Exits with 0 if all operations
-are allowed, and with 1 otherwise. --produce checks writing to a topic that exists. Give the names that the client uses,
-not prefixes.
+For each operation, prints the ACLs and the rule of the node's policy file that allow it, or the ACLs that deny it.
+Exits with 0 if all operations are allowed, and with 1 otherwise. --produce checks writing to a topic that exists. Give
+the names that the client uses, not prefixes.
 
 Examples:
   seedlog acl check billing --consume --topic shop.orders --group billing
@@ -47,14 +47,17 @@ pub struct CheckArgs {
 }
 
 pub async fn list(args: ListArgs, format: Output) -> Exit {
-    let acls = AclClient::connect(&args.connection).await?.list(args.principal.as_ref()).await?;
-    let text = if acls.is_empty() {
+    let StoredAcls { grants, denials } =
+        AclClient::connect(&args.connection).await?.list(args.principal.as_ref()).await?;
+    let text = if !denials.is_empty() {
+        format!("denied:\n{}\nallowed:\n{}", as_table(&denials), as_table(&grants))
+    } else if grants.is_empty() {
         let scope = args.principal.map(|it| format!(" for {}", notation::principal_text(&it))).unwrap_or_default();
         format!("There are no ACLs{scope}, so only the policy files of the nodes apply.\n")
     } else {
-        as_table(&acls)
+        as_table(&grants)
     };
-    output::result(format, &json!({ "acls": as_json_list(&acls) }), &text)
+    output::result(format, &json!({ "acls": as_json_list(&grants), "denials": as_json_list(&denials) }), &text)
 }
 
 pub async fn check(CheckArgs { selection, connection }: CheckArgs, format: Output) -> Exit {
@@ -83,6 +86,7 @@ pub async fn check(CheckArgs { selection, connection }: CheckArgs, format: Outpu
             "request": as_json(wanted),
             "allowed": decision.is_allowed,
             "acls": as_json_list(&decision.acls),
+            "denials": as_json_list(&decision.denials),
             "policy_rule": decision.policy_rule,
         }));
     }
@@ -98,6 +102,11 @@ pub async fn check(CheckArgs { selection, connection }: CheckArgs, format: Outpu
 
 fn decision_text(node: &AclClient, wanted: &Binding, decision: &AccessDecision) -> String {
     let access = notation::access_text(wanted);
+    if !decision.denials.is_empty() {
+        let lines: String =
+            decision.denials.iter().map(|acl| format!("  by {}\n", notation::reason_text(acl))).collect();
+        return format!("denied: {access}\n{lines}");
+    }
     if !decision.is_allowed {
         return format!("denied: {access}\n  no ACL and no rule of the policy file allows it\n");
     }

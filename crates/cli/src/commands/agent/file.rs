@@ -33,7 +33,13 @@ impl ConfigFile {
         };
         let whole: Json = match path.extension().map(|it| it.to_string_lossy().to_lowercase()).as_deref() {
             Some("yaml" | "yml") => {
-                serde_saphyr::from_str(&read()?).map_err(|it| unparseable("YAML", it.to_string()))?
+                let mut documents: Vec<Json> =
+                    serde_saphyr::from_multiple(&read()?).map_err(|it| unparseable("YAML", it.to_string()))?;
+                if documents.len() > 1 {
+                    let found = "several YAML documents: remove the line `---` between them";
+                    return Err(SettingError::NoSettings { path: path.to_owned(), found });
+                }
+                documents.pop().unwrap_or_default()
             }
             Some("toml") => toml::from_str(&read()?).map_err(|it| unparseable("TOML", it.to_string()))?,
             _ => return Err(SettingError::Extension { path: path.to_owned() }),

@@ -123,6 +123,8 @@ settings! {
         oidc_user_claim: Setting<String> = "sub".to_owned(), same;
         /// URL or file with the issuer's public keys (JWKS) [default: the URL in the issuer's discovery document]
         oidc_keys: Option<Setting<Url>>;
+        /// File with a token that the node sends when it fetches the issuer's keys, as Kubernetes requires
+        oidc_keys_token_file: Option<Setting<PathBuf>>;
         /// CA certificate for verifying the issuer [default: the CAs of the system]
         oidc_ca_file: Option<Setting<PathBuf>>;
         /// Accept a token whose name a user with a password has too, and give it that user's permissions

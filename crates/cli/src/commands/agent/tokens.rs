@@ -22,7 +22,7 @@ impl Settings {
         };
         let Some(Setting { value: Url(issuer), from }) = &self.oidc_issuer else {
             // The other settings have defaults, which a printed configuration repeats.
-            let without_default = ["oidc-audience", "oidc-keys", "oidc-ca-file"];
+            let without_default = ["oidc-audience", "oidc-keys", "oidc-keys-token-file", "oidc-ca-file"];
             let stray = self
                 .printable
                 .iter()
@@ -51,6 +51,7 @@ impl Settings {
         let ca_pem = self.oidc_ca_file.as_ref().map(read_ca).transpose()?;
         let keys =
             KeyFetcher::new(location, ca_pem.as_deref().map(str::as_bytes)).map_err(|why| invalid(name, from, &why))?;
+        let keys = keys.with_token_file(self.oidc_keys_token_file.as_ref().map(|file| file.value.clone()));
 
         let rules = TokenRules {
             issuer: issuer.clone(),

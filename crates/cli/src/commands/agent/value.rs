@@ -114,7 +114,7 @@ macro_rules! values {
 }
 
 values! {
-    PathBuf: Path, "PATH", "a path; it may begin with ~/, but variables are not expanded", local_path::expand, (|it| it.display().to_string());
+    PathBuf: Path, "PATH", "a path without ` = `; it may begin with ~/, but variables are not expanded", local_path::expand, (|it| it.display().to_string());
     String: Text, "NAME", "text", parse_text, Self::to_string;
     bool: Switch, "true|false", "true or false", parse_switch, Self::to_string;
     u16: Number, "PORT", "a port, 0 to 65535", parse_text, Self::to_string;

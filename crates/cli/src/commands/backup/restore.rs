@@ -6,11 +6,11 @@ use crate::args::moment::{self, Moment};
 use crate::commands::agent::machine_name;
 use crate::failure::{Exit, Failure};
 use crate::logs::print_message;
-use crate::node::{new_dir, report};
+use crate::node::{new_dir, report, tls_mark};
 use crate::output::{self, Output};
 use clap::Args;
-use seedlog_agent::NewCluster;
-use seedlog_backup::{PartitionRange, RestorePoint, RestoreSummary, S3Bucket, plan};
+use seedlog_agent::{NewCluster, voter_count};
+use seedlog_backup::{PartitionRange, RestorePoint, RestoreSummary, RestoredAccess, Revocations, S3Bucket, plan_with};
 use seedlog_client::DEFAULT_TOPIC;
 use seedlog_runtime::disk::{Disk, RealDisk};
 use seedlog_runtime::text::shell_word;
@@ -26,11 +26,13 @@ use std::sync::Arc;
 #[command(after_help = "\
 Creates the data directory of a new single-node cluster. Records keep their offsets, timestamps and producers. Start
 a node on this directory, then join other nodes with empty data directories. Nodes of the old cluster cannot join.
-With --bootstrap-expect, the new cluster accepts writes once a majority of those nodes has joined.
-Users, passwords and ACLs are restored too, including those that were revoked after the backup.
+The new cluster accepts writes once it has a majority of the old one's number of voters, and of --bootstrap-expect.
+Users, passwords and ACLs are restored too, including those that were revoked after the backup. If the old cluster used
+TLS, the new one does not start without it.
 
 Use the --until flags for point-in-time recovery: all topics are restored to their state at that point. To undo a
-trim, give the partition's end offset at the time of the trim. The offset must be on a batch boundary.
+trim, give the partition's end offset at the time of the trim. The offset must be on a batch boundary. Passwords
+and permissions stay revoked if the backup shows that they were revoked later.
 
 Examples:
   seedlog backup restore /mnt/backup/seedlog /var/lib/seedlog
@@ -71,6 +73,13 @@ pub struct RestoreArgs {
     #[arg(long)]
     pub without_retention: bool,
 
+    /// With --until flags, also restore the passwords and permissions that were revoked after that point
+    #[arg(long)]
+    pub with_revoked_access: bool,
+
+    #[command(flatten)]
+    pub voters: new_dir::VotersFlag,
+
     /// Check the evicted records at this copy of the tiered storage [default: the `tier` of the backed-up cluster]
     #[arg(long, value_name = "URL")]
     pub tier: Option<String>,
@@ -84,7 +93,8 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
     let mut target = super::parse_target(&args.target)?;
     let dir = local_path::absolute(&args.data_dir, "a local directory")?;
 
-    let mut plan = plan(&mut target, restore_point(&args)).await.map_err(Failure::new)?;
+    let access = if args.with_revoked_access { RestoredAccess::AsItWas } else { RestoredAccess::WithRevocations };
+    let mut plan = plan_with(&mut target, restore_point(&args), access).await.map_err(Failure::new)?;
     if args.without_retention {
         plan.remove_retention();
     }
@@ -113,34 +123,66 @@ pub async fn run(args: RestoreArgs, format: Output) -> Exit {
 
     let new = begun.await?;
     let restored = plan.write(&disk, &new.log_dir()).await.map_err(|error| new_dir::incomplete(&dir, error))?;
+    tls_mark::store(&*disk, &dir, restored.used_tls).map_err(|error| new_dir::incomplete(&dir, error))?;
+    let new = new.with_voters(args.voters.voters.or(Some(voter_count(&restored.latest_membership))));
     let name = args.node_name.unwrap_or_else(machine_name);
     // The address is left empty, because it is not known until the node starts.
     let founded = blocking(move || new.finish(&name, "")).await.map_err(|error| new_dir::incomplete(&dir, error))?;
 
     print_warnings(&restored);
-    let RestoreSummary { cluster_id: old, topics, lacking, aborted, users, acls, time_ms, .. } = restored;
+    let RestoreSummary {
+        cluster_id: old, topics, lacking, aborted, users, acls, revocations, used_tls, time_ms, ..
+    } = restored;
+    let revoked = revocation_lines(&revocations);
     let as_json = json!({
         "data_dir": dir.display().to_string(),
-        "cluster_id": founded.cluster_id.to_string(),
-        "node_id": founded.node_id.to_string(),
+        "cluster_id": founded.identity.cluster_id.to_string(),
+        "node_id": founded.identity.node_id.to_string(),
+        "voters": founded.voters,
         "old_cluster_id": old,
         "topics": report::topics_json(&topics),
         "lacking": report::offsets_json(&lacking),
         "aborted_transactions": aborted,
         "users": users,
         "acls": acls,
+        "revocations": revoked,
+        "needs_tls": used_tls,
         "last_time_ms": time_ms,
     });
 
-    let text = format!(
-        "{}restored these records, up to {}\n\
-         start the first node of the new cluster with its usual settings, including TLS and --bootstrap-expect:\n  \
-         seedlog agent --data-dir {}\n",
-        report::topics_table(&topics),
-        moment::format_timestamp(time_ms as i64),
+    let mut text = report::topics_table(&topics);
+    text += &format!("restored these records, up to {}\n", moment::format_timestamp(time_ms as i64));
+    if !revoked.is_empty() {
+        text += "applied these later changes from the backup; --with-revoked-access skips them:\n";
+        text.extend(revoked.iter().map(|line| format!("  {line}\n")));
+    }
+    if used_tls {
+        text += "The old cluster used TLS, so the new one starts only with TLS, or with --drop-access-control.\n";
+    } else {
+        text += "This is the first node of a new cluster.\n";
+    }
+    text += &format!(
+        "{}\nStart the node with its usual settings:\n  seedlog agent --data-dir {}\n",
+        new_dir::first_write_text(&founded),
         shell_word(dir.display()),
     );
     output::change(format, &as_json, &text)
+}
+
+fn revocation_lines(
+    Revocations { passwords, locked_users, removed_grants, added_denials }: &Revocations,
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    for of_user in passwords.chunk_by(|one, other| one.0 == other.0) {
+        let mechanisms = Vec::from_iter(of_user.iter().map(|(_, mechanism)| mechanism.name())).join(", ");
+        lines.push(format!("dropped the password of {:?} ({mechanisms})", of_user[0].0));
+    }
+    lines.extend(
+        locked_users.iter().map(|(user, _)| format!("{user:?} cannot log in until `seedlog user add --replace`")),
+    );
+    lines.extend(removed_grants.iter().map(|acl| format!("dropped the ACL that allows {acl}")));
+    lines.extend(added_denials.iter().map(|acl| format!("added the ACL that denies {acl}")));
+    lines
 }
 
 /// Checks that the bucket has the records that the restored log has evicted. `url` replaces that of the state.
@@ -181,7 +223,7 @@ fn print_warnings(restored: &RestoreSummary) {
     if *users > 0 || *acls > 0 {
         let users = output::counted(*users as u64, "user");
         let acls = output::counted(*acls as u64, "ACL");
-        let effect = "passwords and permissions that were revoked since then are valid again; check `seedlog user \
+        let effect = "passwords and permissions that were revoked after the backup are valid again; check `seedlog user \
                       list` and `seedlog acl list`";
         print_message("WARN", format_args!("restored {users} and {acls} from the backup: {effect}"));
     }

@@ -6,24 +6,32 @@ use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, progress, question};
 use clap::Args;
 use indicatif::{DecimalBytes, HumanDuration};
-use seedlog_client::{Cluster, GetErasureResponse, UnerasedMember};
+use seedlog_api::v1::{CompactDeletedResponse, SparedTopic};
+use seedlog_client::{Cluster, Error, GetErasureResponse, UnerasedMember};
 use seedlog_runtime::clock;
 use serde_json::{Value, json};
 use std::str::FromStr;
 use std::time::Duration;
+use tonic::Code;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+const OUT_OF_REACH: [&str; 6] = [
+    "copies in backups, in mirrors, and on the disks of removed nodes",
+    "objects in the bucket of tiered storage, for tier-delete-delay and for as long as they have a live record",
+    "the deleted records of partly trimmed batches",
+    "the records of aborted transactions, until retention or compaction deletes them",
+    "overwritten values of keys that are not deleted, until compaction reaches them",
+    "the values of deleted keys in topics that are not compacted, or no longer are",
+];
+
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The cluster rewrites all live records, and every node removes its older files. Clients keep working. The command
-returns when all members are done, and exits with 1 if it cannot confirm that. The erasure then continues, as it does
-if you interrupt the command.
+The cluster first compacts each compacted partition up to its newest tombstone. It then rewrites all live records, and
+every node removes its older files. Clients keep working. The command returns when all members are done, and lists
+what no erasure reaches. It exits with 1 if the value of a deleted key may remain, or if it cannot confirm the erasure.
 
-Back up first: a backup cannot copy the erased part of the log afterwards. Existing backups and mirrors keep their
-own copies of the deleted records. Values that compaction has not reached yet, the records of aborted transactions
-and the rest of a partly trimmed batch do not count as deleted, and remain. Tiered storage keeps deleted records
-for tier-delete-delay, and for as long as their object has a live record.
+Back up first: a backup cannot copy the erased part of the log afterwards.
 
 Examples:
   seedlog cluster erase-deleted
@@ -113,10 +121,48 @@ pub async fn erase_deleted(args: EraseDeletedArgs, format: Output) -> Exit {
     }
 
     let (cluster, timeout) = connect::cluster_of(node, &connection).await?;
+    let spared = compact_deleted_keys(&cluster, &addr, timeout).await?;
     cluster.erase_deleted().await.map_err(|error| Failure::change(&addr, error))?;
     wait_until_erased(&cluster, timeout).await?;
-    let text = "all members have erased the deleted records; see --help for what remains, such as tiered storage\n";
-    output::change(format, &json!({ "is_erased": true }), text)
+
+    let exception = if spared.is_empty() { "" } else { ", except for the values of some deleted keys" };
+    let mut text = format!("all members have erased the deleted records{exception}\nAn erasure never reaches:\n");
+    text.extend(OUT_OF_REACH.map(|what| format!("  {what}\n")));
+    let spared_json = Value::from_iter(spared.iter().map(|it| json!({ "topic": it.name, "cause": it.cause })));
+    let json = json!({ "is_erased": spared.is_empty(), "spared_topics": spared_json, "out_of_reach": OUT_OF_REACH });
+    let exit_code = output::change(format, &json, &text)?;
+    if spared.is_empty() {
+        return Ok(exit_code);
+    }
+    let listed: String = spared.iter().map(|SparedTopic { name, cause }| format!("\n  {name:?}: {cause}")).collect();
+    Err(Failure::new(format!(
+        "these topics may still have values of deleted keys; run the command again later:{listed}"
+    )))
+}
+
+/// Returns the topics that may still have values of deleted keys. Fails after `timeout` without any progress.
+async fn compact_deleted_keys(cluster: &Cluster, addr: &str, timeout: Duration) -> Result<Vec<SparedTopic>, Failure> {
+    let mut last = CompactDeletedResponse::default();
+    let mut changed_at = clock::now();
+    loop {
+        let step = cluster.compact_deleted(last.end_index).await.map_err(|error| match error {
+            Error::Status { code: Code::Unimplemented, .. } => {
+                Failure::new("nothing was erased: upgrade the leader, whose version keeps the values of deleted keys")
+            }
+            error => Failure::call(addr, error),
+        })?;
+        if step.is_done {
+            return Ok(step.spared_topics);
+        }
+        if step.steps != last.steps {
+            changed_at = clock::now();
+        } else if changed_at.elapsed() > timeout {
+            let why = if step.obstacle.is_empty() { "see `seedlog status`" } else { &step.obstacle };
+            return Err(Failure::new(format!("nothing was erased, because compaction makes no progress: {why}")));
+        }
+        last = step;
+        clock::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Shows the progress of the slowest member. Fails with the reason after `timeout` without any progress.
@@ -174,7 +220,8 @@ fn as_text(erasure: &GetErasureResponse) -> String {
     };
     text += &match erasure.oldest_deletion_age_ms.map(Duration::from_millis) {
         Some(age) => format!("Records that were deleted up to {} ago may still be on a disk.\n", HumanDuration(age)),
-        None => "No deletion is waiting for an erasure.\n".to_owned(),
+        None => "No deletion is waiting for an erasure. A deleted key counts only once compaction has reached it.\n"
+            .to_owned(),
     };
     if erasure.is_running {
         text += "An erasure has begun.\n";

@@ -50,7 +50,8 @@ the offsets.
 
 With --json, each line is an object with partition, offset, value_text, term, append_time_ms and timestamp_ms, plus
 key_text, headers and type if present. Binary data is base64-encoded in the value and key fields instead. For a
-tombstone, value is null. `seedlog produce --json` accepts the same format.
+tombstone, value is null, and a null header has is_null. Decoded data also has its stored bytes, in value_original or
+key_original. `seedlog produce --json` accepts the same format, and writes these bytes.
 
 --format uses kcat's tokens: %p partition, %o offset, %T timestamp in milliseconds, %k key, %s value, %K and %S
 their sizes, %h headers, %% percent sign, \\n newline, \\t tab.

@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_record_is_written_as_the_format_says() {
-        let headers = [("a", "1"), ("b", "")].map(|(name, value)| Header { name: name.into(), value: value.into() });
+        let headers = [("a", "1"), ("b", "")].map(|(name, value)| Header::new(name, value));
         let record = Record {
             partition: 2,
             offset: 7,

@@ -134,10 +134,10 @@ async fn print(
     layout: &RecordLayout,
     buffer: &mut Vec<u8>,
 ) -> Result<usize, Failure> {
-    let Some(decoder) = decoder else { return layout.hand_over(records, buffer).await };
-    let mut records = records.to_vec();
-    decoder.decode(&mut records).await?;
-    layout.hand_over(&records, buffer).await
+    let Some(decoder) = decoder else { return layout.hand_over(records, records, buffer).await };
+    let mut decoded = records.to_vec();
+    decoder.decode(&mut decoded).await?;
+    layout.hand_over(&decoded, records, buffer).await
 }
 
 /// Only a command with `--follow` is meant to end by a signal.

@@ -126,13 +126,14 @@ async fn print_decoded(
     while !quota.is_exhausted()
         && let Some(chunk) = chunks.next().await
     {
-        let (mut records, failure) = match chunk {
+        let (records, failure) = match chunk {
             Ok(records) => (records, None),
             Err(TryReadyChunksError(records, failure)) => (records, Some(failure)),
         };
         let admitted = records.iter().take_while(|record| quota.admit(record)).count();
-        decoder.decode(&mut records[..admitted]).await?;
-        if layout.print(&records[..admitted], &mut buffer).await? == StdoutState::Closed || admitted < records.len() {
+        let mut decoded = records[..admitted].to_vec();
+        decoder.decode(&mut decoded).await?;
+        if layout.print(&decoded, &records, &mut buffer).await? == StdoutState::Closed || admitted < records.len() {
             break;
         }
         if let Some(failure) = failure.filter(|_| !quota.is_exhausted()) {

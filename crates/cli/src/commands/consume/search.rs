@@ -172,8 +172,9 @@ impl TopicSearch {
             bar = None;
             let admitted = step.records.iter().take_while(|record| quota.admit(record)).count();
             self.found += admitted as u64;
-            decoder.apply_all(&mut step.records[..admitted], step.decoded).await?;
-            let reader = layout.print(&step.records[..admitted], &mut buffer).await?;
+            let mut decoded = step.records[..admitted].to_vec();
+            decoder.apply_all(&mut decoded, step.decoded).await?;
+            let reader = layout.print(&decoded, &step.records, &mut buffer).await?;
             if reader == StdoutState::Closed || admitted < step.records.len() {
                 return Ok(());
             }

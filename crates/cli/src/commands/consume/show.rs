@@ -3,6 +3,7 @@
 use super::format::FormatString;
 use super::pipe;
 use crate::failure::Failure;
+use crate::output::original_bytes::OriginalBytes;
 use crate::output::{self, StdoutState};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -26,8 +27,14 @@ pub enum RecordLayout {
 
 impl RecordLayout {
     /// Writes the records to stdout on another thread, so that signals are still handled while the pipe is full.
-    pub async fn print(&self, records: &[Record], buffer: &mut Vec<u8>) -> Result<StdoutState, Failure> {
-        self.fill(buffer, records)?;
+    /// `stored` has the same records before they were decoded.
+    pub async fn print(
+        &self,
+        records: &[Record],
+        stored: &[Record],
+        buffer: &mut Vec<u8>,
+    ) -> Result<StdoutState, Failure> {
+        self.fill(buffer, records, stored)?;
         let bytes = std::mem::take(buffer);
         let (written, bytes) = blocking(move || (output::bytes(&bytes), bytes)).await;
         *buffer = bytes;
@@ -36,8 +43,13 @@ impl RecordLayout {
 
     /// As [`RecordLayout::print`], and waits for the reader of a pipe. Returns how many of the records it has taken
     /// completely, which is fewer than all only if it is gone.
-    pub async fn hand_over(&self, records: &[Record], buffer: &mut Vec<u8>) -> Result<usize, Failure> {
-        let record_ends = self.fill(buffer, records)?;
+    pub async fn hand_over(
+        &self,
+        records: &[Record],
+        stored: &[Record],
+        buffer: &mut Vec<u8>,
+    ) -> Result<usize, Failure> {
+        let record_ends = self.fill(buffer, records, stored)?;
         let bytes = std::mem::take(buffer);
         let (taken_bytes, bytes) = blocking(move || (pipe::hand_over(&bytes), bytes)).await;
         *buffer = bytes;
@@ -45,21 +57,29 @@ impl RecordLayout {
     }
 
     /// Replaces the content of `buffer` by the records, and returns where each of them ends.
-    fn fill(&self, buffer: &mut Vec<u8>, records: &[Record]) -> Result<Vec<usize>, Failure> {
+    fn fill(&self, buffer: &mut Vec<u8>, records: &[Record], stored: &[Record]) -> Result<Vec<usize>, Failure> {
         buffer.clear();
-        records.iter().map(|record| output::check_write(self.write(buffer, record)).map(|_| buffer.len())).collect()
+        let write =
+            |(record, stored)| output::check_write(self.write_decoded(buffer, record, stored)).map(|_| buffer.len());
+        records.iter().zip(stored).map(write).collect()
     }
 
     pub fn write(&self, out: &mut impl Write, record: &Record) -> io::Result<()> {
+        self.write_decoded(out, record, record)
+    }
+
+    fn write_decoded(&self, out: &mut impl Write, record: &Record, stored: &Record) -> io::Result<()> {
         match self {
             RecordLayout::Raw => return out.write_all(&record.value),
             RecordLayout::Format(format) => return format.write(out, record),
             RecordLayout::WithNull(layout) if record.tombstone => {
-                return layout.write(out, &Record { value: "NULL".into(), ..record.clone() });
+                return layout.write_decoded(out, &Record { value: "NULL".into(), ..record.clone() }, stored);
             }
-            RecordLayout::WithNull(layout) => return layout.write(out, record),
+            RecordLayout::WithNull(layout) => return layout.write_decoded(out, record, stored),
             RecordLayout::Line => out.write_all(&record.value)?,
-            RecordLayout::Json => serde_json::to_writer(&mut *out, &JsonRecord::of(record)).map_err(io::Error::from)?,
+            RecordLayout::Json => {
+                serde_json::to_writer(&mut *out, &JsonRecord::of(record, stored)).map_err(io::Error::from)?
+            }
         }
         out.write_all(b"\n")
     }
@@ -95,6 +115,10 @@ struct JsonRecord<'a> {
     timestamp_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     r#type: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_original: Option<OriginalBytes>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_original: Option<OriginalBytes>,
 }
 
 #[derive(Serialize)]
@@ -104,10 +128,12 @@ struct JsonHeader<'a> {
     value_text: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_null: bool,
 }
 
 impl JsonRecord<'_> {
-    fn of(record: &Record) -> JsonRecord<'_> {
+    fn of<'a>(record: &'a Record, stored: &Record) -> JsonRecord<'a> {
         let (value_text, value) = text_or_base64(&record.value);
         let (key_text, key) = record.key.as_deref().map_or((None, None), text_or_base64);
         let (value, value_text) = if record.tombstone { (Some(None), None) } else { (value.map(Some), value_text) };
@@ -123,6 +149,12 @@ impl JsonRecord<'_> {
             headers: record.headers.iter().map(JsonHeader::of).collect(),
             timestamp_ms: record.timestamp_ms,
             r#type: Some(record.r#type).filter(|r#type| *r#type != 0),
+            value_original: OriginalBytes::of(&stored.value, &record.value).filter(|_| !record.tombstone),
+            key_original: stored
+                .key
+                .as_ref()
+                .zip(record.key.as_ref())
+                .and_then(|(stored, shown)| OriginalBytes::of(stored, shown)),
         }
     }
 }
@@ -130,7 +162,7 @@ impl JsonRecord<'_> {
 impl JsonHeader<'_> {
     fn of(header: &Header) -> JsonHeader<'_> {
         let (value_text, value) = text_or_base64(&header.value);
-        JsonHeader { name: &header.name, value_text, value }
+        JsonHeader { name: &header.name, value_text, value, is_null: header.is_null }
     }
 }
 
@@ -158,7 +190,7 @@ mod tests {
             written(&plain, &RecordLayout::Json),
             "{\"partition\":0,\"offset\":3,\"value_text\":\"a\\n\",\"term\":1,\"append_time_ms\":5}\n"
         );
-        let headers = vec![Header { name: "h".into(), value: "v".into() }];
+        let headers = vec![Header::new("h", "v")];
         let full = Record { key: Some("k".into()), headers, timestamp_ms: Some(0), r#type: 2, ..plain };
         assert_eq!(
             written(&full, &RecordLayout::Json),

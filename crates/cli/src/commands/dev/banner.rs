@@ -2,6 +2,7 @@
 
 use super::certs_dir::{CertsDir, NodeAddrs, curl_lines};
 use super::demo;
+use crate::connect::precedence::PROFILE;
 use crate::connect::profiles::NO_PROFILE;
 use crate::connect::{ADDR, DEFAULT_ADDR};
 use serde_json::{Value, json};
@@ -75,7 +76,7 @@ impl Banner<'_> {
             (BOOTSTRAP_VARIABLE, self.bootstrap_servers()),
             (ADDR, self.bootstrap_servers()),
             // A profile would bring the credentials of another cluster.
-            ("SEEDLOG_PROFILE", NO_PROFILE.to_owned()),
+            (PROFILE, NO_PROFILE.to_owned()),
         ];
         variables.extend(self.web_ui_url().map(|url| ("SEEDLOG_HTTP_URL", url)));
         variables.extend(self.faults_url().map(|url| ("SEEDLOG_FAULTS_URL", url)));

@@ -18,7 +18,7 @@ pub struct DestinationSettings {
 /// What gives the destination the settings of Kafka.
 #[derive(Default)]
 pub struct MatchingSettings {
-    /// Lines for the configuration file of each node.
+    /// Lines of YAML for the configuration file of each node.
     pub node_settings: Vec<String>,
     /// Flags for `seedlog topic defaults`.
     default_flags: Vec<String>,
@@ -86,9 +86,7 @@ impl Comparison<'_> {
         let text = format!("{name} is {found}, and Kafka's {kafka_name} amounts to {wanted}");
         self.report.add(severity(found, &wanted), text);
 
-        let value = wanted.to_string();
-        let value = value.parse().unwrap_or(toml::Value::String(value));
-        self.matching.node_settings.push(format!("{name} = {value}"));
+        self.matching.node_settings.push(format!("{name}: {wanted}"));
     }
 
     fn compare_topic_defaults(&mut self, kafka: &BrokerSettings) {

@@ -3,17 +3,16 @@
 use super::broker_settings::{self, DestinationSettings, MatchingSettings, node_setting};
 use super::hints::{to_failure, with_hint};
 use crate::args::size::Size;
-use crate::commands::acl::commands::{add_user_command, allow_commands, has_allow_command};
+use crate::commands::acl::commands::{acl_commands, add_user_command, has_command};
 use crate::connect::{self, Connection};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, Output, counted};
 use indicatif::HumanBytes;
 use seedlog_client::{Cluster, DiagnoseResponse, Error};
 use seedlog_mirror::kafka::KafkaSource;
-use seedlog_mirror::kafka::preflight::{
-    self, AclTranslation, Capacity, Finding, Inventory, Report, Severity, WithheldAcl,
-};
+use seedlog_mirror::kafka::preflight::{self, Capacity, Finding, Inventory, Report, Severity, WithheldAcl};
 use seedlog_mirror::{Mirror, MirrorOptions};
+use seedlog_state::access::Effect;
 use serde_json::{Value, json};
 
 /// `mirror` and `source` read the same Kafka cluster.
@@ -26,7 +25,7 @@ pub async fn run(
 ) -> Exit {
     let mut unknown = Vec::new();
     let (capacity, settings) = read_destination(to, &mut unknown).await?;
-    let mut report = preflight::check(source, options, &capacity).await.map_err(to_failure)?;
+    let mut report = preflight::check(source, options, &capacity, has_command).await.map_err(to_failure)?;
     for text in unknown {
         report.add(Severity::Unknown, text);
     }
@@ -44,7 +43,9 @@ pub async fn run(
     let matching = broker_settings::compare(&settings, &mut report);
     report.findings.sort_by_key(|finding| finding.severity);
 
-    let commands = acl_commands(&mut report.acls);
+    // In this order, no command allows more than Kafka does, even for a moment.
+    let commands =
+        [acl_commands(Effect::Deny, &report.acls.denied), acl_commands(Effect::Allow, &report.acls.allowed)].concat();
     let json = as_json(&report, &capacity, &commands, &matching);
     let exit_code = output::result(format, &json, &as_text(&report, &capacity, &commands, &matching))?;
     match report.count(Severity::Obstacle) {
@@ -108,15 +109,6 @@ fn limit_to_node(capacity: &mut Capacity, diagnosis: &DiagnoseResponse) {
     lower(&mut capacity.batch_bytes_max, batch_bytes_max);
 }
 
-/// Adds the ACLs that no command can express to the withheld ones.
-fn acl_commands(acls: &mut AclTranslation) -> Vec<String> {
-    for acl in acls.allowed.extract_if(.., |acl| !has_allow_command(acl)) {
-        let reason = "`seedlog acl allow` cannot express it".to_owned();
-        acls.withheld.push(WithheldAcl { description: acl.to_string(), reason });
-    }
-    allow_commands(&acls.allowed)
-}
-
 fn severity_name(severity: Severity) -> &'static str {
     match severity {
         Severity::Obstacle => "obstacle",
@@ -141,8 +133,9 @@ fn as_text(report: &Report, capacity: &Capacity, commands: &[String], matching: 
     let mut text: String = rows.iter().map(|(name, value)| format!("{name:8}  {value}\n")).collect();
 
     if !matching.node_settings.is_empty() {
-        text += "\nThese settings match Kafka's. Put them into the configuration file of each node:\n";
-        text.extend(matching.node_settings.iter().map(|line| format!("  {line}\n")));
+        text += "\nThese settings match Kafka's. Put them into the YAML file of each node:\n";
+        // Indented lines would continue the last value of the file.
+        text.extend(matching.node_settings.iter().map(|line| format!("{line}\n")));
     }
     for command in matching.commands() {
         text +=
@@ -153,7 +146,7 @@ fn as_text(report: &Report, capacity: &Capacity, commands: &[String], matching: 
         text.extend(report.users.iter().map(|user| format!("  {}\n", add_user_command(user))));
     }
     if !commands.is_empty() {
-        text += "\nThese commands recreate the ACLs. Review them first:\n";
+        text += "\nThese commands recreate the ACLs. Review them, and run them in this order:\n";
         text.extend(commands.iter().map(|command| format!("  {command}\n")));
     }
     if report.count(Severity::Obstacle) == 0 {

@@ -3,6 +3,7 @@
 
 use crate::args::escapes;
 use crate::failure::Failure;
+use crate::output::original_bytes::OriginalBytes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -58,9 +59,7 @@ impl RecordTemplate {
         }
 
         let header = |given: &String| match given.split_once('=') {
-            Some((name, value)) if !name.is_empty() => {
-                Ok(Header { name: name.to_owned(), value: Bytes::copy_from_slice(value.as_bytes()) })
-            }
+            Some((name, value)) if !name.is_empty() => Ok(Header::new(name, value.to_owned())),
             _ => {
                 let example = "expected NAME=VALUE, such as --header content-type=text/plain";
                 Err(Failure::usage(format!("--header {given:?}: {example}")))
@@ -123,6 +122,9 @@ impl RecordTemplate {
 
     fn json_record(&self, input: &Bytes, number: u64) -> Result<ParsedLine, BadRecord> {
         let bad = |why: String| BadRecord::Json { number, why };
+        if without_bom(input).trim_ascii_start().starts_with(b"[") {
+            return Err(bad("it is an array; `jq -c '.[]'` puts each record on a line of its own".to_owned()));
+        }
         let given: JsonRecord = serde_json::from_slice(without_bom(input)).map_err(|error| bad(error.to_string()))?;
         // `consume` always prints the offset.
         let is_handwritten = given.offset.is_none();
@@ -143,18 +145,27 @@ impl RecordTemplate {
         let mut headers = self.headers.clone();
         for header in &given.headers {
             let value = decoded("value", header.value.as_deref(), header.value_text.as_deref())?;
-            headers.push(Header { name: header.name.clone(), value: needed("value_text in a header", value)? });
+            let value = needed("value_text in a header", value.or(header.is_null.then(Bytes::new)))?;
+            if header.is_null && !value.is_empty() {
+                return Err(bad(format!("the header {:?} has is_null and a value", header.name)));
+            }
+            headers.push(Header { name: header.name.clone(), value, is_null: header.is_null });
         }
 
         if headers.len() > seedlog_api::HEADERS_MAX {
             return Err(bad(format!("it has {} headers, the limit is {}", headers.len(), seedlog_api::HEADERS_MAX)));
         }
 
-        let key = decoded("key", given.key.as_deref(), given.key_text.as_deref())?.or_else(|| self.key.clone());
+        let undecoded = |name: &str, shown: Option<Bytes>, original: Option<OriginalBytes>| match original {
+            Some(original) => original.into_bytes(name, shown.as_deref()).map(Some).map_err(bad),
+            None => Ok(shown),
+        };
+        let key = decoded("key", given.key.as_deref(), given.key_text.as_deref())?;
+        let key = undecoded("key", key, given.key_original)?.or_else(|| self.key.clone());
         let tombstone = given.value == Some(None);
         let value =
             decoded("value", given.value.map(Option::unwrap_or_default).as_deref(), given.value_text.as_deref())?;
-        let value = needed("value_text", value)?;
+        let value = needed("value_text", undecoded("value", value, given.value_original)?)?;
         let timestamp_ms = given.timestamp_ms;
         let record = Record { value, key, tombstone, headers, timestamp_ms, r#type: given.r#type, ..Record::default() };
         Ok(ParsedLine { record, partition: given.partition })
@@ -193,6 +204,8 @@ struct JsonRecord {
     value_text: Option<String>,
     key: Option<String>,
     key_text: Option<String>,
+    value_original: Option<OriginalBytes>,
+    key_original: Option<OriginalBytes>,
     #[serde(default)]
     headers: Vec<JsonHeader>,
     timestamp_ms: Option<i64>,
@@ -212,6 +225,8 @@ struct JsonHeader {
     name: String,
     value: Option<String>,
     value_text: Option<String>,
+    #[serde(default)]
+    is_null: bool,
 }
 
 #[cfg(test)]
@@ -219,7 +234,7 @@ mod tests {
     use super::*;
 
     fn header(name: &str, value: &'static str) -> Header {
-        Header { name: name.to_owned(), value: value.into() }
+        Header::new(name, value)
     }
 
     #[test]
@@ -275,6 +290,8 @@ mod tests {
         let template = RecordTemplate::new(true, None, None, &[]).unwrap();
         for (line, wanted) in [
             ("hi", "line 7 is not a record: expected value at line 1 column 1"),
+            (r#" [{"value_text":"a"}]"#, "it is an array"),
+            (r#"{"value_text":"a","value_original":{"bytes":"","text_crc":1}}"#, "value_text was changed"),
             ("{}", "it has no value_text"),
             (r#"{"value":"","value_text":""}"#, "it has value and value_text: set one of them"),
             (r#"{"value":"a b"}"#, "value is not base64"),

@@ -21,16 +21,11 @@ pub async fn deleted_by_change(client: &Client, addr: &str, change: &TopicChange
     Ok((!deleted.is_empty()).then(|| deleted.join(" and ")))
 }
 
-/// Adds the cluster's defaults to `change` where the topic begins to inherit them: it returns to a default, or stops
-/// being mirrored.
+/// Adds the cluster's defaults to `change` where the topic returns to them. A mirrored topic inherits none.
 async fn with_inherited_limits(client: &Client, topic: &Topic, change: &TopicChange) -> Result<TopicChange, Error> {
-    let was_mirrored = !topic.mirror_of.is_empty();
-    let begins_to_inherit = |key: ConfigKey, has_own: bool| {
-        let is_reset = change.configs.iter().any(|config| config.name == key.definition().name);
-        if was_mirrored { change.mirror_of.is_some() && (is_reset || !has_own) } else { is_reset }
-    };
-    let inherits_age = begins_to_inherit(ConfigKey::RetentionMs, topic.has_own_age_ms_max);
-    let inherits_size = begins_to_inherit(ConfigKey::RetentionBytes, topic.has_own_bytes_max);
+    let may_inherit = topic.mirror_of.is_empty() || change.mirror_of.is_some();
+    let inherits_age = may_inherit && resets(change, ConfigKey::RetentionMs);
+    let inherits_size = may_inherit && resets(change, ConfigKey::RetentionBytes);
     if !inherits_age && !inherits_size {
         return Ok(change.clone());
     }
@@ -41,6 +36,11 @@ async fn with_inherited_limits(client: &Client, topic: &Topic, change: &TopicCha
         bytes_max: change.bytes_max.or(inherits_size.then_some(defaults.bytes_max)),
         ..change.clone()
     })
+}
+
+/// Whether `change` returns a limit to its default. Other values of a limit have fields of their own.
+pub fn resets(change: &TopicChange, limit: ConfigKey) -> bool {
+    change.configs.iter().any(|config| config.name == limit.definition().name)
 }
 
 /// The records that are deleted if the change enables compaction, in words.

@@ -3,7 +3,7 @@
 
 use super::local_limits::LocalLimitFlags;
 use super::lookup::{ExistingTopic, TopicArgs, describe};
-use super::loss::deleted_by_change;
+use super::loss::{deleted_by_change, resets};
 use super::show;
 use crate::args::moment::Age;
 use crate::args::size::Size;
@@ -290,6 +290,13 @@ pub async fn set(mut args: SetArgs, format: Output) -> Exit {
     }
 
     let ExistingTopic { addr, client, topic, .. } = args.topic.open().await?;
+    // The node does the same, unless it still runs 0.3.
+    if args.writable && !topic.mirror_of.is_empty() {
+        let no_limit = |has_own: bool, limit| (!has_own && !resets(&change, limit)).then_some(0);
+        let age_ms_max = change.age_ms_max.or(no_limit(topic.has_own_age_ms_max, ConfigKey::RetentionMs));
+        let bytes_max = change.bytes_max.or(no_limit(topic.has_own_bytes_max, ConfigKey::RetentionBytes));
+        change = TopicChange { age_ms_max, bytes_max, ..change };
+    }
     if !args.yes {
         confirm_current(async || deleted_by_change(&client, &addr, &change).await).await?;
         confirm_permanent_changes(&topic, &change)?;
@@ -312,7 +319,7 @@ pub async fn set(mut args: SetArgs, format: Output) -> Exit {
     if change.partitions.is_some() {
         text += &format!("partitions: {}\n", topic.partitions.len());
     }
-    if has_retention {
+    if has_retention || args.writable {
         text += &format!("retention: {}\n", show::retention_text(&topic));
     }
     if args.writable {

@@ -1,4 +1,5 @@
 //! `seedlog backup`.
 
+mod access;
 mod create_and_restore;
 mod topics;

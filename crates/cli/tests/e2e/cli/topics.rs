@@ -176,8 +176,26 @@ async fn a_mirrored_topic_takes_records_once_it_is_writable() {
     Client::connect(&node.rpc).unwrap().topic("t").create_topic(settings).await.unwrap();
     assert_eq!(user.json("topic set t --max-age 1d")["mirror_of"], "source");
     user.fails("produce -t t -m a", 1, "seedlog topic set t --writable");
-    assert_eq!(user.must("topic set t --writable --yes"), "writable: yes\n");
+    assert_eq!(user.must("topic set t --writable --yes"), "retention: at most 1d old\nwritable: yes\n");
     user.must("produce -t t -m a");
+}
+
+#[tokio::test]
+async fn a_copy_that_becomes_writable_does_not_inherit_the_default_retention() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic defaults --max-age 7d --max-bytes 1GiB --yes");
+    for name in ["by-command", "by-request"] {
+        let settings = TopicChange { mirror_of: Some("source".to_owned()), ..TopicChange::default() };
+        Client::connect(&node.rpc).unwrap().topic(name).create_topic(settings).await.unwrap();
+    }
+
+    user.must("topic set by-command --writable --yes");
+    assert_eq!(node.curl("PATCH", "/v1/topics/by-request", r#"{"mirror_of":""}"#).status, 200);
+    for name in ["by-command", "by-request"] {
+        let topic = node.get_json(&format!("/v1/topics/{name}"));
+        assert_eq!(json!([topic["mirror_of"], topic["age_ms_max"], topic["bytes_max"]]), json!(["", 0, 0]), "{name}");
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use crate::fixtures::cluster::Cluster;
 use crate::fixtures::node::{Node, SOON, must, run, text};
 use crate::fixtures::preloaded::json_of;
 use crate::fixtures::process::signal;
+use crate::fixtures::user::User;
 use crate::fixtures::wait::within;
 use std::path::Path;
 
@@ -122,4 +123,37 @@ fn a_restored_cluster_completes_the_erasure_of_its_backup() {
     within(SOON, || json_of(&node, &["cluster", "erasure"])["oldest_deletion_age_ms"].is_null().then_some(()));
     assert!(!has_secret(&restored));
     assert_orders_are_intact(&node.rpc);
+}
+
+#[test]
+fn an_erasure_removes_the_values_of_deleted_keys_or_names_the_topics_that_keep_them() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    for (topic, value, lag_ms) in [("customers", SECRET, 0), ("lagging", "spared", 3_600_000)] {
+        user.must(&format!("topic create {topic} --cleanup-policy compact --config min.compaction.lag.ms={lag_ms}"));
+        user.must(&format!("produce -t {topic} -k ann -m {value} -z none"));
+        user.must(&format!("produce -t {topic} -k bob -m old"));
+        user.must(&format!("topic delete-key {topic} ann --yes"));
+        user.must(&format!("produce -t {topic} -k bob -m new"));
+    }
+
+    user.fails("cluster erase-deleted --yes", 1, "\"lagging\": a tombstone is younger than the topic's min.compaction");
+    assert!(!has_secret(&node.data_dir));
+    assert_eq!(user.must("consume customers --format %o:%k,"), "1:bob,2:ann,3:bob,");
+
+    user.must("topic set lagging --config min.compaction.lag.ms=0 --yes");
+    assert!(user.must("cluster erase-deleted --yes").contains("partly trimmed batches"));
+    assert!(!user.must("consume lagging").contains("spared"));
+}
+
+#[test]
+fn an_automatic_erasure_removes_the_values_of_deleted_keys() {
+    let node = Node::start_with(&[]);
+    let user = User::of(&node.rpc);
+    user.must("topic create customers --cleanup-policy compact");
+    user.must(&format!("produce -t customers -k ann -m {SECRET} -z none"));
+    user.must("topic delete-key customers ann --yes");
+    delete_secret(&node.rpc);
+    user.must("cluster erasure --delay 1s --yes");
+    within(SOON, || (!has_secret(&node.data_dir)).then_some(()));
 }

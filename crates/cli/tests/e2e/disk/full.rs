@@ -170,3 +170,26 @@ fn a_disk_that_overwritten_records_of_many_partitions_have_filled_accepts_record
     let keys = user.must("consume -t t --format %k\\n");
     assert_eq!(keys.lines().collect::<std::collections::BTreeSet<_>>().len(), KEYS);
 }
+
+#[test]
+#[ignore = "mounts a small file system: ci/nightly runs it, as root"]
+fn a_disk_that_is_too_small_for_its_records_is_reported_and_logged_once() {
+    let mount = Mount::new();
+    let data = mount.dir.join("data");
+    let mut others = File::create(mount.dir.join("others")).unwrap();
+    let node = Node::agent(&["--data-dir", data.to_str().unwrap(), "--bootstrap", "--reserve-bytes=64MiB"], &[]);
+    let mut next = 0;
+    for others_bytes in [OTHERS_BYTES, OTHERS_BYTES / 2] {
+        others.rewind().unwrap();
+        others.write_all(&vec![0; others_bytes]).unwrap();
+        others.set_len(others_bytes as u64).unwrap();
+        next = fill(&node, &mut others, next);
+    }
+    others.set_len(0).unwrap();
+
+    let status = within(Duration::from_secs(60), || {
+        Some(run(&["status", "--addr", &node.rpc], b"")).filter(|it| !text(&it.stdout).contains("the disk is full"))
+    });
+    assert!(!status.status.success() && text(&status.stdout).contains("MiB of live records need"), "{status:?}");
+    assert_eq!(node.stderr().matches("the disk is full, so new records are refused").count(), 1);
+}

@@ -16,7 +16,7 @@ fn record(nth: u64) -> Record {
     Record {
         value: format!("record {nth} {}", "x".repeat(nth as usize % 300)).into(),
         key: Some(format!("key {}", nth % 7).into()),
-        headers: vec![Header { name: "nth".into(), value: nth.to_string().into() }],
+        headers: vec![Header::new("nth", nth.to_string())],
         timestamp_ms: Some(nth as i64 - 50),
         r#type: (nth % 4) as u32,
         ..Record::default()

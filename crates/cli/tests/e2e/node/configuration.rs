@@ -173,6 +173,8 @@ fn a_file_that_is_not_a_valid_configuration_is_refused_with_the_position() {
         ("twice.yaml", "rpc-port: 1\nrpc-port: 2\n", "line 2 column 1: duplicate mapping key: rpc-port\n"),
         ("broken.yaml", "data-dir: x\n  rpc-port: 5\n", "broken.yaml is not valid YAML: "),
         ("broken.toml", "data-dir = \n", "broken.toml is not valid TOML: TOML parse error at line 1"),
+        ("pasted.yaml", "data-dir: x\n  kafka-partitions = 6\n", "expected a path without ` = `"),
+        ("two.yaml", "data-dir: x\n---\nrpc-port: 5\n", "it has several YAML documents"),
         ("list-only.yaml", "- data-dir\n", "it has a list"),
         ("agent.conf", "", "agent.conf must end in .yaml, .yml or .toml"),
     ];

@@ -24,12 +24,16 @@ fn a_data_directory_that_was_used_with_tls_needs_a_flag_to_start_without() {
 
     start(&[]).kill();
     let node = start(&tls.each_ref().map(String::as_str));
-    User::of(&node.rpc).with_certificate(&certs, "root-client").must("produce -m secret");
+    let root = User::of(&node.rpc).with_certificate(&certs, "root-client");
+    root.must("produce -m secret");
+    root.must("backup create backup");
+    root.must(&format!("backup restore backup {}", shown(&user.path("restored"))));
     node.kill();
 
     user.must("cluster recover --from data recovered --yes");
+    let copies = [("agent --insecure", "recovered"), ("agent", "restored")];
     for (command, dir) in
-        [("agent --insecure", "data"), ("agent", "data"), ("dev --insecure", "data"), ("agent --insecure", "recovered")]
+        [("agent --insecure", "data"), ("agent", "data"), ("dev --insecure", "data")].into_iter().chain(copies)
     {
         let line = format!("{command} --data-dir {dir} --bind-addr 127.0.0.1:0 --rpc-port 0 --http-addr 127.0.0.1:0");
         let mut refused = Process::start("refused", &mut user.command(&line));

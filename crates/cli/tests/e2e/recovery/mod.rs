@@ -3,4 +3,5 @@
 mod crash;
 mod lost_disk;
 mod lost_quorum;
+mod one_survivor;
 mod rollback;

@@ -1,6 +1,6 @@
 //! `seedlog acl`: what the flags stand for, and what the commands report.
 
-use crate::fixtures::node::text;
+use crate::fixtures::node::{Node, text};
 use crate::fixtures::tls::Secured;
 use crate::fixtures::user::User;
 use serde_json::json;
@@ -89,4 +89,49 @@ fn flags_that_would_have_no_effect_are_refused() {
     ] {
         user.fails(&format!("acl {arguments}"), 2, why);
     }
+}
+
+#[test]
+fn a_denial_overrides_acls_and_the_policy_file_and_outlasts_its_user() {
+    let Secured { node, certs, .. } = &start();
+    let root = User::of(&node.rpc).with_certificate(certs, "root-client");
+    let nobody = User::of(&node.rpc).with_certificate(certs, "nobody-client");
+    let intern = User::of(&node.rpc).with_login(certs, "intern", &root.add_user("intern"));
+    root.must("acl allow CN=root --produce --topic *");
+    root.must("produce -t logs.hr -m salary");
+    root.must("produce -m news");
+    root.must("acl allow * --consume --topic *");
+    root.must("acl deny * --consume --topic logs.h*");
+    for reader in [&nobody, &intern] {
+        reader.fails("consume logs.hr", 1, "an ACL denies");
+        reader.must("consume default");
+    }
+    root.fails("acl allow intern --consume --topic logs.*", 0, "still denied by the ACL of *: read on topic logs.h*");
+    let checked = text(&root.command("acl check intern --consume -t logs.hr").output().unwrap().stdout);
+    assert_eq!(checked, "denied: read on topic logs.hr\n  by the ACL of *: read on topic logs.h*\n");
+
+    root.must("acl deny intern --operation all --topic default");
+    root.fails("acl deny CN=root --admin --cluster", 0, "still allowed by the policy file");
+    root.must("user delete intern --yes");
+    root.fails("acl remove intern --all", 1, "nothing was removed");
+    assert_eq!(root.json("acl list intern")["denials"].as_array().unwrap().len(), 2);
+
+    root.must("acl remove * --deny --consume --topic logs.h*");
+    nobody.must("consume logs.hr");
+}
+
+#[test]
+fn a_cutover_notices_a_group_that_a_denial_hides() {
+    let Secured { node, certs, .. } = &Secured::start(|_| {});
+    let root = User::of(&node.rpc).with_certificate(certs, "root-client");
+    root.must("produce -t orders -m paid");
+    root.must("consume orders --group audit -n 1");
+    root.must("acl allow CN=nobody --consume --topic * --group *");
+    root.must("acl deny CN=nobody --operation all --group audit");
+
+    let destination = Node::start_with(&[]);
+    let (ca, own) = (certs.file("ca.pem"), certs.own("nobody-client"));
+    let operator = User::of(&destination.rpc).with("SEEDLOG_FROM_TLS_CA", ca);
+    let operator = operator.with("SEEDLOG_FROM_TLS_CERT", own.cert).with("SEEDLOG_FROM_TLS_KEY", own.key);
+    operator.fails(&format!("mirror --from {} --cut-over --yes", node.rpc), 1, "may hide groups");
 }

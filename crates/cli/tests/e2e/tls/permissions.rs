@@ -84,6 +84,7 @@ pub const TABLE: &[Row] = &[
     (ADMIN, "log.v1.AdminService/ReplaceServer", b"", &[("POST /v1/replace-server", r#"{"old_id":"","new_id":""}"#)]),
     (ADMIN, "log.v1.AdminService/TransferLeader", b"", &[("POST /v1/transfer-leader", "{}")]),
     (ADMIN, "log.v1.AdminService/RaiseFeatureLevel", b"", &[("POST /v1/raise-level", "")]),
+    (ADMIN, "log.v1.AdminService/CompactDeleted", b"", &[]),
     (ADMIN, "log.v1.AdminService/EraseDeleted", b"", &[]),
     (ADMIN, "log.v1.AdminService/GetErasure", b"", &[]),
     (ADMIN, "log.v1.AdminService/SetErasureDelay", b"", &[]),

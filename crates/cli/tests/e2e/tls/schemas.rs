@@ -113,3 +113,26 @@ async fn no_route_shows_a_schema_of_other_topics_even_if_it_is_cached() {
     assert_eq!(command("consume -t orders --where severance=1"), "");
     assert_eq!(command("consume -t orders --decode --search severance"), "");
 }
+
+#[test]
+fn a_copy_of_decoded_records_has_the_original_bytes() {
+    let (url, _paths) = start_registry();
+    let node = Node::start_with(&["--schema-registry", &url]);
+    let user = User::of(&node.rpc);
+    let null_header = r#"[{"name":"null","value_text":"","is_null":true},{"name":"empty","value_text":""}]"#;
+    user.write("in", format!(r#"{{"key":"AAAAAAIC","value":"AAAAAAJU","headers":{null_header}}}"#));
+    user.must("produce -t orders --json in");
+
+    let found = user.must("consume orders --where price>10 --json");
+    assert!(found.contains(r#""value_text":"{\"price\":42}""#) && found.contains(null_header), "{found}");
+    user.write("found", &found);
+    user.must("produce -t copy --json found");
+    let stored = |topic: &str| {
+        let record = user.json(&format!("consume {topic}"));
+        json!([record["key_text"], record["value_text"], record["headers"]])
+    };
+    assert_eq!(stored("copy"), stored("orders"));
+
+    user.write("masked", found.replace(":42}", ":0}"));
+    user.fails("produce -t copy --json masked", 1, "remove value_original");
+}

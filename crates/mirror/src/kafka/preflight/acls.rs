@@ -1,5 +1,5 @@
-//! Translates Kafka's ACLs into seedlog's, which have neither `DENY` nor hosts, and name a certificate only by its
-//! common name. An ACL is withheld if its translation would allow anything that Kafka denies.
+//! Translates Kafka's ACLs into seedlog's, which have no hosts, and name a certificate only by its common name.
+//! An ACL is withheld if its translation would allow anything that Kafka denies.
 
 use seedlog_kafka::messages::{AclBinding, AclEntry, AclResource, PATTERN_PREFIXED, PERMISSION_ALLOW};
 use seedlog_state::access::{Binding, Operation, Principal, ResourceType};
@@ -9,17 +9,26 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct AclTranslation {
     /// Sorted.
     pub allowed: Vec<Binding>,
+    /// Sorted.
+    pub denied: Vec<Binding>,
     pub withheld: Vec<WithheldAcl>,
 }
 
-/// An `ALLOW` rule of Kafka without a safe translation.
+/// A rule of Kafka without a safe translation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WithheldAcl {
     pub description: String,
     pub reason: String,
 }
 
-pub(super) fn translate(acls: &[AclBinding]) -> AclTranslation {
+/// Which ACLs can be created at the destination.
+#[derive(Clone, Copy)]
+pub(super) struct AclSupport {
+    pub can_deny: bool,
+    pub has_command: fn(&Binding) -> bool,
+}
+
+pub(super) fn translate(acls: &[AclBinding], support: AclSupport) -> AclTranslation {
     let (grants, denials): (Vec<_>, Vec<_>) =
         acls.iter().partition(|acl| acl.entry.permission_type == PERMISSION_ALLOW);
     let mut names: BTreeMap<Principal, BTreeSet<&str>> = BTreeMap::new();
@@ -29,14 +38,27 @@ pub(super) fn translate(acls: &[AclBinding]) -> AclTranslation {
         }
     }
 
+    let translate_exactly = |acl| {
+        let binding = translate_binding(acl)?;
+        if names[&binding.principal].len() > 1 {
+            return Err("another certificate has the same common name".to_owned());
+        }
+        if (support.has_command)(&binding) { Ok(binding) } else { Err("`seedlog acl` cannot express it".to_owned()) }
+    };
+
     let mut translation = AclTranslation::default();
+    let mut left_out = Vec::new();
+    for denial in denials {
+        match translate_exactly(denial) {
+            Ok(binding) if support.can_deny => translation.denied.push(binding),
+            Ok(_) => left_out.push((denial, "that needs feature level 8".to_owned())),
+            Err(reason) => left_out.push((denial, reason)),
+        }
+    }
     for grant in grants {
-        let translated = translate_grant(grant).and_then(|binding| {
-            if names[&binding.principal].len() > 1 {
-                return Err("another certificate has the same common name".to_owned());
-            }
-            match denials.iter().find(|denial| overlaps(&binding, denial)) {
-                Some(denial) => Err(format!("Kafka denies {}", describe(denial))),
+        let translated = translate_exactly(grant).and_then(|binding| {
+            match left_out.iter().find(|(denial, _)| overlaps(&binding, denial)) {
+                Some((denial, reason)) => Err(format!("Kafka denies {}, and {reason}", describe(denial))),
                 None => Ok(binding),
             }
         });
@@ -45,11 +67,14 @@ pub(super) fn translate(acls: &[AclBinding]) -> AclTranslation {
             Err(reason) => translation.withheld.push(WithheldAcl { description: describe(grant), reason }),
         }
     }
+    let withheld = |(denial, reason)| WithheldAcl { description: format!("that denies {}", describe(denial)), reason };
+    translation.withheld.extend(left_out.into_iter().map(withheld));
     translation.allowed.sort();
+    translation.denied.sort();
     translation
 }
 
-fn translate_grant(AclBinding { resource, entry }: &AclBinding) -> Result<Binding, String> {
+fn translate_binding(AclBinding { resource, entry }: &AclBinding) -> Result<Binding, String> {
     if entry.host != "*" {
         return Err(format!("it applies only to the host {}", entry.host));
     }
@@ -160,32 +185,45 @@ mod tests {
     }
 
     #[test]
-    fn only_the_grants_that_overlap_a_denial_are_withheld() {
-        let AclTranslation { allowed, withheld } = translate(&[
+    fn only_the_grants_that_overlap_a_denial_without_a_translation_are_withheld() {
+        let acls = [
             acl(PERMISSION_ALLOW, "User:ann", Operation::Read, "shop.orders", PATTERN_LITERAL),
             acl(PERMISSION_ALLOW, "User:ann", Operation::Write, "shop.orders", PATTERN_LITERAL),
             acl(PERMISSION_ALLOW, "User:CN=web,O=x", Operation::Write, "shop.", PATTERN_PREFIXED),
             acl(PERMISSION_DENY, "User:ann", Operation::Write, "shop.", PATTERN_PREFIXED),
-        ]);
+        ];
+        let complete = translate(&acls, AclSupport { can_deny: true, has_command: |_| true });
+        assert_eq!((complete.allowed.len(), complete.denied.len(), complete.withheld.len()), (3, 1, 0));
+
+        let AclTranslation { allowed, withheld, .. } =
+            translate(&acls, AclSupport { can_deny: false, has_command: |_| true });
         let allowed: Vec<String> = allowed.iter().map(Binding::to_string).collect();
         assert_eq!(
             allowed,
             ["User:ann Read on Topic:LITERAL:shop.orders", "User:CN=web Write on Topic:PREFIXED:shop."]
         );
-        assert_eq!(withheld[0].reason, r#"Kafka denies "User:ann" Write on Topic prefix "shop.""#);
+        assert_eq!(
+            withheld[0].reason,
+            r#"Kafka denies "User:ann" Write on Topic prefix "shop.", and that needs feature level 8"#
+        );
     }
 
     proptest! {
         #[test]
-        fn the_translation_never_widens_access(acls in prop::collection::vec(any_acl(), 0..8)) {
-            let allowed = translate(&acls).allowed;
+        fn the_translation_never_widens_access(acls in prop::collection::vec(any_acl(), 0..8), can_deny: bool) {
+            let support = AclSupport { can_deny, has_command: |acl| acl.name != "ab" };
+            let AclTranslation { allowed, denied, .. } = translate(&acls, support);
             // Nothing is known about a certificate that no ACL names.
             let is_named = |client: &&str| !client.contains("CN=") || acls.iter().any(|it| it.entry.principal == *client);
             for client in CLIENTS.into_iter().filter(is_named) {
                 let principals = [translate_principal(client).unwrap(), Principal::Everyone];
                 for binding in allowed.iter().filter(|binding| principals.contains(&binding.principal)) {
                     for &wanted in OPERATIONS[1..].iter().filter(|wanted| binding.operation.includes(**wanted)) {
-                        for topic in ["a", "ab", "abc", "b", "c"].into_iter().filter(|topic| binding.covers(topic)) {
+                        let is_denied = |topic| denied.iter().any(|it| {
+                            principals.contains(&it.principal) && it.operation.forbids(wanted) && it.covers(topic)
+                        });
+                        let topics = ["a", "ab", "abc", "b", "c"].into_iter();
+                        for topic in topics.filter(|topic| binding.covers(topic) && !is_denied(topic)) {
                             for host in ["10.0.0.1", "10.0.0.2"] {
                                 prop_assert!(kafka_allows(&acls, client, host, wanted, topic), "{binding}: {client} {topic}");
                             }

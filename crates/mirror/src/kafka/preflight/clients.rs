@@ -11,7 +11,7 @@ use seedlog_kafka::messages::{
     AclBinding, DescribeClientQuotasRequest, DescribeUserScramCredentialsRequest, QuotaEntry,
 };
 use seedlog_records::check_group_name;
-use seedlog_state::access::Principal;
+use seedlog_state::access::{Principal, check_user_name};
 use seedlog_state::groups::METADATA_BYTES_MAX;
 use std::collections::BTreeSet;
 
@@ -53,9 +53,9 @@ pub(super) async fn check_groups(
     groups
 }
 
-pub(super) async fn check_access(source: &KafkaSource, report: &mut Report) {
+pub(super) async fn check_access(source: &KafkaSource, support: acls::AclSupport, report: &mut Report) {
     match read_acls(source).await {
-        Ok(bindings) => report.acls = acls::translate(&bindings),
+        Ok(bindings) => report.acls = acls::translate(&bindings, support),
         // The users need the same permission, and without it, a broker may never respond.
         Err(error) => return report.add(Severity::Unknown, format!("the users and ACLs: {error}")),
     }
@@ -66,7 +66,9 @@ pub(super) async fn check_access(source: &KafkaSource, report: &mut Report) {
         Err(error) => report.add(Severity::Unknown, format!("the users: {error}")),
     }
     for binding in &report.acls.allowed {
-        if let Principal::User(name) = &binding.principal {
+        if let Principal::User(name) = &binding.principal
+            && check_user_name(name).is_ok()
+        {
             users.insert(name.clone());
         }
     }

@@ -13,6 +13,8 @@ pub use capacity::Capacity;
 
 use crate::kafka::source::KafkaSource;
 use crate::{MirrorError, MirrorOptions, Source as _};
+use seedlog_state::FeatureLevel;
+use seedlog_state::access::Binding;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -76,11 +78,17 @@ impl Report {
     }
 }
 
-/// Examines the topics that `options` select. `capacity` describes the destination.
+/// Examines the topics that `options` select. `capacity` describes the destination. `has_command` says
+/// whether the operator can be given a command that creates an ACL.
 ///
 /// # Errors
 /// If the topics cannot be listed. Any other failure becomes a finding.
-pub async fn check(source: &KafkaSource, options: &MirrorOptions, capacity: &Capacity) -> Result<Report, MirrorError> {
+pub async fn check(
+    source: &KafkaSource,
+    options: &MirrorOptions,
+    capacity: &Capacity,
+    has_command: fn(&Binding) -> bool,
+) -> Result<Report, MirrorError> {
     let mut topics = source.topics(options).await?.topics;
     topics.sort_by(|first, second| first.name.cmp(&second.name));
     let mut report = Report::default();
@@ -92,7 +100,8 @@ pub async fn check(source: &KafkaSource, options: &MirrorOptions, capacity: &Cap
     topics::check(source, &topics, sizes.as_ref(), capacity, &mut report);
     topics::check_readable(source, &topics, &mut report).await;
     let groups = clients::check_groups(source, options, &mut report).await;
-    clients::check_access(source, &mut report).await;
+    let can_deny = capacity.feature_level.is_some_and(|level| FeatureLevel(level) >= FeatureLevel::V0_4);
+    clients::check_access(source, acls::AclSupport { can_deny, has_command }, &mut report).await;
     clients::check_quotas(source, &mut report).await;
     brokers::check(source, &mut report).await;
     capacity.check(&topics, sizes.as_ref(), &groups, &mut report);

@@ -3,24 +3,26 @@
 
 use super::*;
 use seedlog_api::v1::Acl;
-use seedlog_state::access::{Binding, Principal};
+use seedlog_state::access::{Binding, Effect, Principal};
 
 /// With more bindings, users would seldom be denied.
 const BINDINGS_MAX: usize = 12;
+/// With more, they would seldom be allowed.
+const DENIALS_MAX: usize = 3;
 
 /// A Kafka request changes the password of one mechanism, and a gRPC call those of both.
 #[derive(Debug)]
 enum AccessChange {
     SetPassword(Login),
     DeleteUser { user: &'static str, mechanism: Option<Mechanism> },
-    CreateAcl { binding: Binding, is_kafka: bool },
-    DeleteAcl { binding: Binding, is_kafka: bool },
+    CreateAcl { effect: Effect, binding: Binding, is_kafka: bool },
+    DeleteAcl { effect: Effect, binding: Binding, is_kafka: bool },
 }
 
 pub(super) async fn work(plan: Plan, world: World, passwords: Passwords) {
     let mut rng = keyed(plan.seed, &["users".into(), "admin".into()]);
     while !world.is_stopping() {
-        let change = AccessChange::draw(world.lock().model.access.now(), &mut rng);
+        let change = AccessChange::draw(world.lock().model.access.now(), plan.seed % 5 < 2, &mut rng);
         if let AccessChange::SetPassword(login) = &change {
             passwords.lock().push(login.clone());
         }
@@ -31,6 +33,9 @@ pub(super) async fn work(plan: Plan, world: World, passwords: Passwords) {
             let event = format!("client {ADMIN} is told by node {node} that {change:?} is done");
             world.event(&event);
             world.count("access_changed");
+            if matches!(change, AccessChange::CreateAcl { effect: Effect::Deny, .. }) {
+                world.count("denial_added");
+            }
             world.verify("access", format_args!("{event}"), |model| {
                 model.access.check_linearizable(called_ns, true, |state| change.is_in(state))
             });
@@ -61,7 +66,7 @@ async fn check_lists(plan: &Plan, world: &World, node: u32) {
 }
 
 impl AccessChange {
-    fn draw(state: &AccessState, rng: &mut ChaCha12Rng) -> AccessChange {
+    fn draw(state: &AccessState, has_denials: bool, rng: &mut ChaCha12Rng) -> AccessChange {
         let user = pick(&NAMES, rng);
         let is_kafka = rng.random_bool(0.4);
         let mechanism = is_kafka.then(|| pick(&Mechanism::ALL, rng));
@@ -71,9 +76,11 @@ impl AccessChange {
         if rng.random_bool(0.15) {
             return AccessChange::DeleteUser { user, mechanism };
         }
-        match state.bindings.iter().nth(rng.random_range(0..BINDINGS_MAX)) {
-            Some(binding) => AccessChange::DeleteAcl { binding: binding.clone(), is_kafka },
-            None => AccessChange::CreateAcl { binding: draw_binding(user, rng), is_kafka },
+        let is_denial = has_denials && rng.random_bool(0.3);
+        let (effect, count_max) = if is_denial { (Effect::Deny, DENIALS_MAX) } else { (Effect::Allow, BINDINGS_MAX) };
+        match state.bindings(effect).iter().nth(rng.random_range(0..count_max)) {
+            Some(binding) => AccessChange::DeleteAcl { effect, binding: binding.clone(), is_kafka },
+            None => AccessChange::CreateAcl { effect, binding: draw_binding(user, rng), is_kafka },
         }
     }
 
@@ -88,8 +95,12 @@ impl AccessChange {
             AccessChange::DeleteUser { user, mechanism: Some(mechanism) } => {
                 delete_key(&mut connect().await?, user, *mechanism).await
             }
-            AccessChange::CreateAcl { binding, is_kafka: true } => create_acl(&mut connect().await?, binding).await,
-            AccessChange::DeleteAcl { binding, is_kafka: true } => delete_acl(&mut connect().await?, binding).await,
+            AccessChange::CreateAcl { effect, binding, is_kafka: true } => {
+                create_acl(&mut connect().await?, *effect, binding).await
+            }
+            AccessChange::DeleteAcl { effect, binding, is_kafka: true } => {
+                delete_acl(&mut connect().await?, *effect, binding).await
+            }
             _ => match self.send_grpc(at).await {
                 Err(Error::Server(ApiError::Malformed { .. })) => Ok(ErrorCode::INVALID_REQUEST),
                 result => return result.ok(),
@@ -107,6 +118,12 @@ impl AccessChange {
         match self {
             AccessChange::SetPassword(Login { user, password, .. }) => admin.set_user(user, password).await.map(drop),
             AccessChange::DeleteUser { user, .. } => admin.delete_user(user).await.map(drop),
+            AccessChange::CreateAcl { effect: Effect::Deny, binding, .. } => {
+                admin.create_denials(vec![to_message(binding)]).await
+            }
+            AccessChange::DeleteAcl { effect: Effect::Deny, binding, .. } => {
+                admin.delete_denials(vec![to_message(binding)]).await.map(drop)
+            }
             AccessChange::CreateAcl { binding, .. } => admin.create_acls(vec![to_message(binding)]).await,
             AccessChange::DeleteAcl { binding, .. } => admin.delete_acls(vec![to_message(binding)]).await.map(drop),
         }
@@ -125,8 +142,8 @@ impl AccessChange {
                 let principal = Principal::User((*user).to_owned());
                 !state.users().contains(*user) && state.bindings.iter().all(|binding| binding.principal != principal)
             }
-            AccessChange::CreateAcl { binding, .. } => state.bindings.contains(binding),
-            AccessChange::DeleteAcl { binding, .. } => !state.bindings.contains(binding),
+            AccessChange::CreateAcl { effect, binding, .. } => state.bindings(*effect).contains(binding),
+            AccessChange::DeleteAcl { effect, binding, .. } => !state.bindings(*effect).contains(binding),
         }
     }
 }

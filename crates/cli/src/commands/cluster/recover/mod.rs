@@ -8,8 +8,7 @@ use crate::logs::print_message;
 use crate::node::{new_dir, stopped, tls_mark};
 use crate::output::{self, Output};
 use clap::Args;
-use seedlog_agent::NewCluster;
-use seedlog_log::Identity;
+use seedlog_agent::{FoundedCluster, NewCluster};
 use seedlog_runtime::disk::{Disk, RealDisk};
 use serde_json::json;
 use std::io::{self, IsTerminal as _};
@@ -41,6 +40,9 @@ pub struct RecoverArgs {
     #[arg(value_name = "NEW_DIR")]
     pub to: PathBuf,
 
+    #[command(flatten)]
+    pub voters: new_dir::VotersFlag,
+
     /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,
@@ -69,18 +71,19 @@ pub fn run(args: RecoverArgs, format: Output) -> Exit {
         confirm()?;
     }
 
-    let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?;
+    let new = NewCluster::begin(&disk, &to).map_err(Failure::new)?.with_voters(args.voters.voters);
     new.copy_log(&from).map_err(|error| new_dir::incomplete(&to, error))?;
     tls_mark::copy(&*disk, &from, &to).map_err(|error| new_dir::incomplete(&to, error))?;
     let (name, rpc_addr) = survivor.name_and_addr();
     let founded = new.finish(name, rpc_addr).map_err(|error| new_dir::incomplete(&to, error))?;
     let json_output = json!({
         "data_dir": to.display().to_string(),
-        "cluster_id": founded.cluster_id.to_string(),
-        "node_id": founded.node_id.to_string(),
+        "cluster_id": founded.identity.cluster_id.to_string(),
+        "node_id": founded.identity.node_id.to_string(),
+        "voters": founded.voters,
         "survivor": survivor.as_json(),
     });
-    output::change(format, &json_output, &next_steps(&to, founded, &survivor))
+    output::change(format, &json_output, &next_steps(&to, &founded, &survivor))
 }
 
 fn absolute(dir: &Path) -> Result<PathBuf, Failure> {
@@ -97,19 +100,20 @@ fn confirm() -> Result<(), Failure> {
     if answer.trim() == "yes" { Ok(()) } else { Err(Failure::new("nothing was changed")) }
 }
 
-fn next_steps(dir: &Path, founded: Identity, survivor: &SurvivingNode) -> String {
+fn next_steps(dir: &Path, founded: &FoundedCluster, survivor: &SurvivingNode) -> String {
     format!(
         "\
 {dir} holds the first node of the new cluster {cluster_id}, with {records} records.
 
 1. Move this directory to the place of the old one, or set --data-dir, and start the node with its previous settings.
-   It accepts writes once a majority of the nodes in --bootstrap-expect has joined, or at once without this setting.
+   {first_write}
 2. On each other machine, delete or move away the old data directory, and start the node with its previous settings.
    It joins the new cluster and gets all records. Never start a node with its old data again.
 3. Check the new cluster: seedlog status
 ",
         dir = dir.display(),
-        cluster_id = founded.cluster_id,
+        cluster_id = founded.identity.cluster_id,
+        first_write = new_dir::first_write_text(founded),
         records = survivor.end.kept_records,
     )
 }

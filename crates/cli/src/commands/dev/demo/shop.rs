@@ -111,7 +111,7 @@ fn is_declined(tick: u64) -> bool {
 }
 
 fn headers(tick: u64, source: &str) -> Vec<Header> {
-    let header = |name: &str, value: &str| Header { name: name.to_owned(), value: value.to_owned().into() };
+    let header = |name: &str, value: &str| Header::new(name, value.to_owned());
     let trace_id = format!("{:016x}", random(tick, "trace"));
     vec![header("content-type", "application/json"), header("source", source), header("trace-id", &trace_id)]
 }

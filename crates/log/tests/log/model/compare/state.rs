@@ -3,7 +3,7 @@
 use crate::model::reference::partition::{Partition, covered_offsets};
 use crate::model::reference::{Model, Totals};
 use seedlog_state::State;
-use seedlog_state::access::{Mechanism, Principal, ResourceType};
+use seedlog_state::access::{Effect, Mechanism, Principal, ResourceType};
 use seedlog_state::checkpoint::Checkpoint;
 use seedlog_state::history::Bookmark;
 use seedlog_state::producers::SequenceVerdict;
@@ -132,12 +132,13 @@ fn compare_access(state: &State, model: &Model) {
         assert_eq!(user.newest(), credentials.values().max_by_key(|it| it.serial));
     }
 
-    assert!(found.bindings().eq(&expected.bindings), "bindings");
+    assert!(found.bindings(Effect::Allow).iter().eq(&expected.bindings), "bindings");
+    assert!(found.bindings(Effect::Deny).iter().eq(&expected.denials), "denials");
     let matching = expected.bindings.iter().filter(|it| {
         let covers = if it.is_prefix { "ab".starts_with(&it.name) } else { it.name == "ab" || it.name == "*" };
         covers && it.principal == Principal::Everyone && it.resource_type == ResourceType::Group
     });
-    let mut applying = found.bindings_for(&Principal::Everyone, ResourceType::Group, "ab");
+    let mut applying = found.bindings(Effect::Allow).covering(&Principal::Everyone, ResourceType::Group, "ab");
     applying.sort();
     assert_eq!(applying, matching.collect::<Vec<_>>());
 }

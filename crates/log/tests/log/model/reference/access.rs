@@ -12,6 +12,7 @@ pub struct Access {
     serial: u64,
     pub users: BTreeMap<String, BTreeMap<Mechanism, StoredCredential>>,
     pub bindings: BTreeSet<Binding>,
+    pub denials: BTreeSet<Binding>,
 }
 
 impl Access {
@@ -31,6 +32,8 @@ impl Access {
                 }
                 AccessChange::AddBinding(binding) => self.bindings.extend([binding]),
                 AccessChange::RemoveBinding(binding) => self.bindings.retain(|it| *it != binding),
+                AccessChange::AddDenial(binding) => self.denials.extend([binding]),
+                AccessChange::RemoveDenial(binding) => self.denials.retain(|it| *it != binding),
             }
         }
         self.users.retain(|_, credentials| !credentials.is_empty());
